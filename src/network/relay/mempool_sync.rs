@@ -1,6 +1,10 @@
 //! Mempool sync (as in BIP35) fetches the transactions that gossip has missed. This state machine,
 //! which has no I/O and no clock, decides when to compare mempools with which peer.
 //!
+//! A *comparison* pages through a peer's mempool for transactions that we lack. A *digest* is a
+//! checksum of all txids in a mempool, which peers report in their status; a *basic peer* reports
+//! none. A peer is *trusted* if we or the operator chose it, or it is on the LAN.
+//!
 //! A comparison is due whenever there is a sign that a peer has what we lack. The periodic status
 //! poll repeats that sign for as long as the mempools differ. Peers take turns, page by page, so no
 //! transaction is downloaded twice and no peer can keep the others waiting for good.
@@ -22,8 +26,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// covers the dials after a start. With a longer one, a peer that reconnects could keep the wallets
 /// waiting.
 const FIRST_PEERS_TIME: Duration = Duration::from_secs(10);
-/// How long the first comparison with such a peer is awaited: 35 MB at 1 Mbit/s. A peer that sends
-/// pages without end holds up for this long the wallet payments that wait for the mempool.
+/// How long we wait for the first comparison with such a peer: enough for 35 MB at 1 Mbit/s. Wallet
+/// payments can wait for that comparison, so this also bounds how long a peer can delay them by
+/// sending pages without end.
 const FIRST_COMPARISON_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A request for one page of a peer's mempool.
@@ -44,6 +49,7 @@ struct NextPage {
     after: MempoolCursor,
 }
 
+/// The state of mempool sync with one peer.
 #[derive(Debug)]
 struct Peer {
     /// Trusted and untrusted peers take turns separately, so that a hostile peer delays only the
@@ -60,10 +66,11 @@ struct Peer {
     /// When we first requested a page.
     first_request: Option<Duration>,
     /// Our tip when we last found transactions here that we could not accept.
-    blocked_at: Option<BlockHash>,
+    rejected_at_tip: Option<BlockHash>,
     next_page: Option<NextPage>,
-    /// While a page is requested: when it stops holding up the other peers.
+    /// While a page is requested: the time at which the peer's turn ends even without a response.
     stall_at: Option<Duration>,
+    /// Limits how often a new comparison starts.
     comparisons: TokenBucket,
     /// Keeps our requests within the peer's quota.
     pages: TokenBucket,
@@ -95,8 +102,8 @@ impl Peer {
     /// Schedules a comparison if a new tip may have made rejected transactions acceptable, and
     /// cancels one that could find nothing.
     fn update_schedule(&mut self, now: Duration, our_digest: u64, tip: BlockHash) {
-        if self.blocked_at.is_some_and(|blocked_at| blocked_at != tip) {
-            self.blocked_at = None;
+        if self.rejected_at_tip.is_some_and(|old_tip| old_tip != tip) {
+            self.rejected_at_tip = None;
             self.has_gap = true;
             self.schedule(now);
         }
@@ -158,7 +165,7 @@ impl MempoolSync {
             has_gap: false,
             is_awaited,
             first_request: None,
-            blocked_at: None,
+            rejected_at_tip: None,
             next_page: None,
             stall_at: None,
             comparisons: comparisons_quota(),
@@ -188,7 +195,7 @@ impl MempoolSync {
     /// Repeats a comparison once we have left `tip`, at which we reject some of the transactions.
     pub(crate) fn on_rejected(&mut self, key: PeerKey, tip: BlockHash) {
         if let Some(peer) = self.peers.get_mut(&key) {
-            peer.blocked_at.get_or_insert(tip);
+            peer.rejected_at_tip.get_or_insert(tip);
         }
     }
 
@@ -232,7 +239,7 @@ impl MempoolSync {
         self.peers.values().any(|peer| {
             peer.due.is_some()
                 || peer.next_page.is_some()
-                || peer.blocked_at.is_some_and(|blocked_at| blocked_at != tip)
+                || peer.rejected_at_tip.is_some_and(|old_tip| old_tip != tip)
         })
     }
 
@@ -242,8 +249,8 @@ impl MempoolSync {
         self.peers.values().any(|peer| peer.is_awaited)
     }
 
-    /// Whether the first comparison can still wait for the peer's last few blocks, whose coins its
-    /// transactions may spend.
+    /// Whether the first comparisons may be postponed until the last few blocks have arrived, whose
+    /// coins the peers' transactions may spend. They are postponed for at most `STALL_TIMEOUT`.
     pub(crate) fn can_await_blocks(&self, now: Duration) -> bool {
         let is_recently_due = |peer: &Peer| peer.due.is_some_and(|due| now < due + STALL_TIMEOUT);
         self.lacks_mempool()

@@ -25,7 +25,8 @@ const SMALL_WRITE: usize = 16 << 10;
 #[derive(Debug, Clone)]
 pub(crate) struct Codec {
     protocol: Protocol,
-    /// The counter of the request that this stream has sent.
+    /// Counts the bytes of the response as they arrive. `write_request` replaces it with the
+    /// request's own counter, which the event loop watches.
     response_bytes: ReceivedBytes,
 }
 

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::limits::MinRate;
 
 /// The lowest rate at which a transfer does not time out. It lets two transfers share the slowest
-/// shaped link. A lower rate would let a peer hold memory longer.
+/// link that traffic shaping can simulate. A lower rate would let a peer hold memory longer.
 const SLOWEST_TRANSFER: MinRate = MinRate { kbit_per_second: 4 };
 /// How far transferred bytes can extend a deadline.
 const MAX_CREDIT: Duration = Duration::from_secs(30);

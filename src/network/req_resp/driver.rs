@@ -1,5 +1,9 @@
 //! Serves peers' requests for headers, blocks and transactions, within their quotas and the
 //! response memory budget.
+//!
+//! A request first passes `check_limits`. `RequestServer::serve` then queues it until the budget
+//! has memory for its response, which a background task builds. `RequestServer::finish` releases
+//! that memory. An *allowed* peer is on the operator's allow list, and is exempt from quotas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -255,8 +259,9 @@ pub(crate) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> 
     false
 }
 
-/// Whether to grant a peer's request for a compact block. The response is too small to pay for
-/// reading the block, so it counts as a request for block transactions.
+/// Charges a request for a compact block to the peer's quota, and returns whether it is granted. We
+/// must read the whole block for a small response, so a charge by size would be too low. It is
+/// charged like a request for block transactions instead.
 pub(crate) fn grants_compact_block(ctx: &mut Context, id: &PeerId) -> bool {
     let now = ctx.now();
     let Some(peer) = ctx.peers.get_mut(id) else {

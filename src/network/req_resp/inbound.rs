@@ -46,10 +46,9 @@ impl Query {
     }
 
     /// Size bounds of the response. `in_memory` is the block whose transactions are requested, if
-    /// it is in memory.
-    ///
-    /// Only a proven peer's minimum includes hints, so that a peer that never reads holds no more
-    /// memory by requesting them.
+    /// it is in memory. `is_proven` is whether the peer has shown that it reads large responses.
+    /// Only then does the minimum include the blocks' signature hints, so that a peer that never
+    /// reads holds no more memory by requesting them.
     pub(crate) fn size(
         &self,
         max_block_size: usize,
@@ -112,6 +111,7 @@ pub(crate) struct DeferredRequest {
     pub(crate) until: Duration,
 }
 
+/// A request that has been admitted and has not ended yet.
 #[derive(Debug, Clone, Copy)]
 struct OpenRequest {
     peer: PeerId,

@@ -2,7 +2,8 @@
 //!
 //! The request is an empty frame. The response is the Unix time in 8 big-endian bytes, followed by
 //! the text of a chain spec file. That text goes to the parser of the fuzz target `spec_file`.
-//! A paced node begins the text with a comment, which older nodes skip.
+//! If the node's network mines at a limited rate (is *paced*), the text begins with a comment that
+//! says so, which older nodes skip.
 
 use std::io;
 use std::time::Duration;
@@ -23,7 +24,8 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE: usize = 4 << 10;
 /// A peer needs one stream in each direction, and one more of each may still be closing.
 const MAX_STREAMS: usize = 4;
-/// The comment with which a paced node begins its chain spec.
+/// The comment with which a node begins its chain spec if its network is paced, that is, mines at a
+/// limited rate.
 const PACED: &str = "# paced\n";
 /// A request has no content.
 const MAX_REQUEST: usize = 0;

@@ -10,8 +10,8 @@ use std::time::Duration;
 use crate::limits::{MinRate, STALL_TIMEOUT};
 use crate::sync::Progress;
 
-/// The slowest link whose download is not given to another peer as well. With a lower rate, a peer
-/// could delay a block for less effort.
+/// The lowest rate at which a response counts as arriving. Below it, the download is also given to
+/// another peer. With a lower rate, a peer could delay a block for less effort.
 const SLOWEST_LINK: MinRate = MinRate { kbit_per_second: 64 };
 /// How far received bytes can extend a deadline. A download that stops is noticed after this long.
 const MAX_CREDIT: Duration = Duration::from_secs(4);
@@ -57,8 +57,9 @@ impl ResponseMeter {
         self.received
     }
 
-    /// Accounts for the bytes that have arrived since the last call. Returns `None` if the response
-    /// is behind. Flow control pauses a response for a `round_trip` at a time.
+    /// Accounts for the bytes that have arrived since the last call, and returns the new deadline,
+    /// or `None` if the response is overdue. The deadline includes one `round_trip`, because flow
+    /// control can pause a response for that long.
     pub(crate) fn update(&mut self, now: Duration, round_trip: Duration) -> Option<Progress> {
         let total = self.counter.total();
         let new_bytes = total - self.received;

@@ -12,8 +12,8 @@ use crate::req_resp::Query;
 /// A block deeper than this counts as old.
 const RECENT_BLOCKS: u32 = 288;
 
-/// What a response carries. Peers can still follow the tip when the budget for old blocks is used
-/// up.
+/// The quota to which a response is charged. Old blocks have their own, so that peers can still
+/// follow the tip when it is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Upload {
     Recent,

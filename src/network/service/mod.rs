@@ -62,6 +62,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum queued chain and mempool events handled per loop iteration.
 const EVENTS_AT_ONCE: usize = 256;
 
+/// The reason given for dropping a peer that lacks the status protocol.
 const NO_STATUS: &str = "the peer does not serve Quarry's status protocol";
 
 /// The event loop and the drivers that it calls.
@@ -151,6 +152,8 @@ impl Service {
         }
     }
 
+    /// Takes the oldest gossip message, unless it must wait for the validation of earlier messages
+    /// of the other kind. Blocks and transactions thus stay in their order of arrival.
     fn next_gossip(&mut self) -> Option<Incoming> {
         let must_wait = |kind| match kind {
             Kind::Block => !self.transactions.validations.is_empty(),
@@ -326,6 +329,7 @@ impl Service {
         }
     }
 
+    /// Handles a peer's identify message, whose protocols show which network the peer is on.
     fn on_identify(&mut self, peer: PeerId, connection: ConnectionId, info: &identify::Info) {
         let ctx = &mut self.ctx;
         let dialer = &mut self.dialing.dialer;
@@ -344,6 +348,7 @@ impl Service {
         }
     }
 
+    /// Passes the result of a background task to its driver. An error stops the network task.
     fn on_task_result(&mut self, result: TaskResult) -> Result<(), NetworkError> {
         let ctx = &mut self.ctx;
         match result {
@@ -404,7 +409,7 @@ impl Service {
                 self.mempool_sync.on_page_validated(ctx, &mut self.transactions, source, key, page)
             }
             TaskResult::OwnTransactions(transactions) => {
-                // Only basic peers need a rebroadcast. The others use mempool sync.
+                // Only basic peers, which do not compare mempools periodically, need a rebroadcast.
                 let excluded: Vec<_> = ctx
                     .peers
                     .iter()
@@ -472,7 +477,8 @@ impl Service {
                 | NodeEvent::BlockSeen(_)
                 | NodeEvent::Released(_) => {}
             },
-            // Events are only hints: our status has the tip and the digest of the mempool.
+            // Missed events need no replay: our status tells peers our tip and the digest of our
+            // mempool, and they fetch what they lack.
             Err(Lagged { missed }) => {
                 log::debug!(missed, "event subscription lagged");
                 status_exchange::report_tip_to_all(&mut self.ctx);
@@ -596,6 +602,8 @@ impl Service {
         self.sync.progress(&self.ctx).is_syncing() || (can_wait && self.sync.is_busy())
     }
 
+    /// Publishes the network's state to the rest of the node. Also ends the startup wait for peers
+    /// if it is over.
     fn publish_status(&mut self) {
         startup::update(&mut self.ctx, &self.dialing.dialer, self.sync.is_busy());
         let mut chains = self.sync.chains(&self.ctx);

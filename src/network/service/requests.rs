@@ -106,6 +106,7 @@ impl Service {
         self.server.serve(ctx, &self.compact.machine, peer_id, request_id, query, channel);
     }
 
+    /// Responds with our status and processes the peer's, unless we have no slot for the peer.
     fn on_status_request(
         &mut self,
         peer: PeerId,
@@ -123,6 +124,7 @@ impl Service {
         status_exchange::on_request(ctx, &self.sync, &self.blocks, peer, status);
     }
 
+    /// Passes a response to the driver that sent the request, which `purpose` identifies.
     fn on_response(
         &mut self,
         peer: PeerId,
@@ -163,6 +165,7 @@ impl Service {
         }
     }
 
+    /// Reports a failed request to the driver that sent it. A malformed response is penalized.
     fn on_request_failed(&mut self, peer: PeerId, purpose: Outgoing, error: &OutboundFailure) {
         log::debug!(%peer, ?purpose, %error, "request failed");
         let ctx = &mut self.ctx;
@@ -170,7 +173,8 @@ impl Service {
         match purpose {
             Outgoing::Status => {
                 status_exchange::on_failed(ctx, &peer);
-                // A peer without a status may want our chain spec. Its handshake will time out.
+                // A peer that has never sent a status may be on another network and want only our
+                // chain spec. It is not dropped here; its handshake will time out.
                 let Some(has_status) = ctx.peers.get(&peer).map(|peer| peer.status.is_some())
                 else {
                     return;

@@ -68,6 +68,7 @@ pub fn start(
     }
 
     let salt = random_salt()?;
+    // Discovery needs a 64-bit salt, so XOR the four 8-byte words of the random one.
     let address_salt =
         salt.iter().fold(0, |folded: u64, byte| folded.rotate_left(8) ^ u64::from(*byte));
     let startup = wait_for_peers(&config, &peer_store);
@@ -217,6 +218,7 @@ fn initial_status() -> NetworkStatus {
     }
 }
 
+/// Reads the state of the local chain with which sync starts, on a blocking thread.
 async fn first_snapshot(
     chain: &ChainHandle,
     snapshots: Arc<SnapshotSource>,

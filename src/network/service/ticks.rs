@@ -19,13 +19,14 @@ use crate::relay::driver::liveness;
 
 /// Interval of the fast ticks.
 const TICK: Duration = Duration::from_millis(100);
-/// Interval of the ticks of a node whose allowed peers are all connected and have nothing new.
+/// The longest time between two ticks. It is reached only on a node that is restricted to a list of
+/// allowed peers, while those are all connected and have nothing new.
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Interval between log lines about the progress of a sync.
 pub(super) const SYNC_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Service {
-    /// Moves `tick` forward if work is waiting for it.
+    /// Reschedules `tick` to an earlier time if a component needs it before then.
     pub(super) fn advance_tick(&self, tick: Pin<&mut Sleep>) {
         let now = self.ctx.now();
         // Allow half a tick of slack. The two clocks are read one after the other, so the same
@@ -75,6 +76,7 @@ impl Service {
                 && self.dialing.dialer.has_idle_explicit_target(|id| ctx.peers.contains(id)))
     }
 
+    /// Runs the timers of all components, and peer maintenance if it is due.
     pub(super) fn on_tick(&mut self) {
         let now = self.ctx.now();
         self.blocks.release_orphans(&mut self.ctx);
@@ -113,6 +115,8 @@ impl Service {
         }
     }
 
+    /// Does the periodic work on peers (dials, bans, timeouts and discovery), and publishes the
+    /// network's status.
     fn maintain_peers(&mut self, now: Duration) {
         let ctx = &mut self.ctx;
         self.reporter.sample_activity(ctx);

@@ -1,5 +1,10 @@
 //! Block download: assigns missing blocks to peers, reassigns those of stalled requests, and
 //! handles responses and validation results.
+//!
+//! The missing blocks are those of the *sync target*, the best chain that a peer can supply. A
+//! request *stalls* when it passes its deadline: it stays open, but its blocks are also requested
+//! from other peers. A request is *excused* if its deadline is extended because our own link is
+//! busy.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -34,10 +39,10 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Otherwise one slow link would set the pace of IBD.
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// Longest time for which our own busy link excuses a response: two full blocks at 107 kbit/s.
-const MAX_SHARED_TIME: Duration = Duration::from_secs(150);
-/// Replaces [`MAX_SHARED_TIME`] during IBD. When large blocks follow small ones, two responses can
+const MAX_EXCUSED_TIME: Duration = Duration::from_secs(150);
+/// Replaces `MAX_EXCUSED_TIME` during IBD. When large blocks follow small ones, two responses can
 /// have 4 MiB each.
-const MAX_SHARED_TIME_IN_IBD: Duration = Duration::from_secs(600);
+const MAX_EXCUSED_TIME_IN_IBD: Duration = Duration::from_secs(600);
 
 /// A blocks request in flight.
 #[derive(Debug)]
@@ -50,7 +55,7 @@ struct Request {
     was_extended: bool,
     /// How long our own busy link may excuse the request. This is zero for a lone request near the
     /// tip.
-    shared_time: Duration,
+    max_excused_time: Duration,
 }
 
 impl Request {
@@ -74,6 +79,7 @@ struct Candidate {
     key: PeerKey,
 }
 
+/// Schedules the download of the missing blocks, and tracks the requests in flight.
 #[derive(Debug, Default)]
 pub(super) struct BlockSync {
     pub(super) downloads: Downloads,
@@ -111,6 +117,8 @@ impl BlockSync {
         self.downloads.len() > IBD_THRESHOLD as usize
     }
 
+    /// Updates the missing blocks from a new chain snapshot. A target with more work than any
+    /// before reactivates an inactive download.
     pub(super) fn on_snapshot(&mut self, shared: &Shared) {
         self.downloads.set_missing(&shared.snapshot.missing);
         if !self.downloads.is_empty() && shared.snapshot.target_work > self.max_started_work {
@@ -134,6 +142,7 @@ impl BlockSync {
         self.unavailable.update(shared.now, awaited);
     }
 
+    /// Describes each connected peer as a source of blocks.
     fn sources(&self, shared: &Shared) -> Vec<BlockSource> {
         let now = shared.now;
         let block_size = self.downloads.average_block_size();
@@ -170,6 +179,7 @@ impl BlockSync {
         self.requests.values().filter(|request| request.deadline != Deadline::Stalled).count()
     }
 
+    /// Requests up to `max_blocks` unassigned blocks from a peer, if its quota allows that.
     fn request(&mut self, shared: &mut Shared, key: PeerKey, max_blocks: usize) {
         let Some(peer) = shared.peers.get_mut(&key) else {
             return;
@@ -198,7 +208,7 @@ impl BlockSync {
             sent_at: now,
             deadline: Deadline::At(now + timeout),
             was_extended: false,
-            shared_time: Duration::ZERO,
+            max_excused_time: Duration::ZERO,
         };
         let request = shared.next_request_id();
         self.requests.insert(request, in_flight);
@@ -246,15 +256,15 @@ impl BlockSync {
     /// responses have ended.
     pub(super) fn excuse_requests(&mut self, shared: &mut Shared, now: Duration, is_busy: bool) {
         let allowed_time = if self.is_far_behind() {
-            MAX_SHARED_TIME_IN_IBD
+            MAX_EXCUSED_TIME_IN_IBD
         } else if shared.requests.len() > 1 {
-            MAX_SHARED_TIME
+            MAX_EXCUSED_TIME
         } else {
             Duration::ZERO
         };
         for request in self.requests.values_mut() {
-            request.shared_time = allowed_time.max(request.shared_time);
-            let has_time_left = now < request.sent_at + request.shared_time;
+            request.max_excused_time = allowed_time.max(request.max_excused_time);
+            let has_time_left = now < request.sent_at + request.max_excused_time;
             if is_busy && has_time_left && !shared.peers[&request.peer].blocks.is_unreliable {
                 request.excuse(now);
                 // The blocks are on their way, so the download is active, and they are not
@@ -266,7 +276,8 @@ impl BlockSync {
         }
     }
 
-    /// Reassigns the blocks of stalled requests. Only a failure is penalized.
+    /// Makes the blocks of overdue requests available to other peers, and pauses the slow peer. A
+    /// stall is not penalized; that happens only if the request later fails.
     pub(super) fn check_stalls(&mut self, shared: &mut Shared) {
         for request in self.requests.values_mut() {
             if !request.deadline.expire(shared.now) {
@@ -284,6 +295,7 @@ impl BlockSync {
         }
     }
 
+    /// Ends a failed request, and makes its blocks available to other peers.
     pub(super) fn on_failed(
         &mut self,
         shared: &mut Shared,
@@ -320,11 +332,14 @@ impl BlockSync {
     /// Ends a request that has neither failed nor delivered a block. Returns its peer.
     pub(super) fn withdraw(&mut self, shared: &mut Shared, id: RequestId) -> Option<PeerKey> {
         let key = shared.requests.remove(&id)?;
-        // This is the one failure that does not count against the peer.
+        // Handle it like a rate-limited request, which releases the blocks without blaming the
+        // peer.
         self.on_failed(shared, id, RequestFailure::RateLimited);
         Some(key)
     }
 
+    /// Buffers the requested blocks of a response, releases those that it lacks, and penalizes the
+    /// peer for any block that we did not request.
     pub(super) fn on_response(
         &mut self,
         shared: &mut Shared,

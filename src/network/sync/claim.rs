@@ -1,4 +1,9 @@
 //! What we believe of a peer's claim to a chain, and why we doubt it.
+//!
+//! A *claim* is the tip and the chain work that a peer reports in its status. It is *proven* once
+//! we have valid headers up to that tip, and *refuted*, which means ignored for a while, if the
+//! peer's headers do not support it. We need the headers only if the claim has more work than the
+//! *sync target*, the chain whose blocks we download.
 
 use std::time::Duration;
 
@@ -151,11 +156,14 @@ impl Claim {
         self.requested.filter(|claim| claim.is_better).map(|claim| claim.status)
     }
 
+    /// Why we do not follow the peer's chain, if we know of a reason.
     pub(super) fn obstacle(&self, now: Duration) -> Option<Obstacle> {
         let withheld = self.is_withholding(now).then_some(Obstacle::Undelivered);
         self.doubts.obstacle.or(withheld)
     }
 
+    /// Whether the peer has contradicted a claim or follows an invalid chain. Other peers are then
+    /// preferred for headers.
     pub(super) const fn is_doubtful(&self) -> bool {
         self.doubts.is_contradicted || self.doubts.invalid_chain.is_some()
     }
@@ -174,6 +182,7 @@ impl Claim {
         self.doubts.invalid_chain.map(|chain| chain.tip)
     }
 
+    /// Whether the peer has failed to deliver the blocks of its own chain for `WITHHOLD_TIMEOUT`.
     pub(super) fn is_withholding(&self, now: Duration) -> bool {
         self.doubts
             .undelivered_since
@@ -214,6 +223,7 @@ impl Claim {
         }
     }
 
+    /// Forgets which headers the peer has sent, after a block was invalidated.
     pub(super) const fn forget_sent(&mut self) {
         self.sent = None;
     }
@@ -229,10 +239,13 @@ impl Claim {
         }
     }
 
+    /// Remembers the current claim as the one that the response must support.
     pub(super) const fn on_headers_requested(&mut self, is_better: bool) {
         self.requested = Some(RequestedClaim { status: self.status, is_better });
     }
 
+    /// Records a response with valid headers. `are_stored` is false while their work is still
+    /// unproven.
     pub(super) const fn on_valid_headers(&mut self, are_stored: bool) {
         self.doubts.invalid_chain = None;
         if are_stored {
@@ -266,6 +279,8 @@ impl Claim {
     /// Records that the peer's chain up to `tip` contains a block marked invalid. There is no
     /// backoff, so that the peer is followed as soon as it leaves that chain.
     pub(super) fn on_invalid_chain(&mut self, now: Duration, tip: BlockHash) {
+        // The operator has changed a block's validity since the request, so the result may be
+        // outdated.
         if self.requested.is_none() {
             return;
         }
@@ -285,14 +300,16 @@ impl Claim {
         self.doubts.obstacle = Some(Obstacle::FutureBlock);
     }
 
-    /// Checks the requested claim, now that the peer has sent all its headers, and returns whether
-    /// it was false. `was_long` is whether the headers took a presync of several responses.
+    /// Compares the claim for which we requested headers with the headers that the peer has sent,
+    /// now that it has no more. Returns true if the claim was false, so that the peer must be
+    /// penalized. `continued_presync` is whether the last response continued a presync (a first
+    /// pass that verifies the work of a long chain).
     pub(super) fn settle(
         &mut self,
         now: Duration,
         snapshot: &ChainSnapshot,
         presync: Option<&HeadersPresync>,
-        was_long: bool,
+        continued_presync: bool,
     ) -> bool {
         let Some(claim) = self.requested() else {
             return false;
@@ -320,7 +337,7 @@ impl Claim {
         // Excuse one contradiction: the peer may have invalidated a block just before it responded.
         let is_first_contradiction = !self.doubts.is_contradicted;
         self.doubts.is_contradicted = true;
-        if is_first_contradiction && !was_long {
+        if is_first_contradiction && !continued_presync {
             self.refute_requested(now + RECHECK_TIMEOUT);
             return false;
         }
@@ -340,7 +357,7 @@ impl Claim {
         }
     }
 
-    /// Records that the peer's blocks may be on their way.
+    /// Stops suspecting the peer of withholding blocks, because our own busy link may delay them.
     pub(super) const fn excuse_delay(&mut self) {
         self.doubts.undelivered_since = None;
     }
@@ -360,7 +377,9 @@ impl Claim {
         self.doubts.invalid_chain = None;
     }
 
-    /// Drops old doubts. The pause of a withholding peer grows exponentially.
+    /// Drops the doubts that have expired. Each time in a row that a peer withholds blocks, it
+    /// takes longer until it gets another chance. The record of an invalid chain stays if
+    /// `awaits_headers` is set, because the response may continue that chain.
     pub(super) fn expire_doubts(&mut self, now: Duration, awaits_headers: bool) {
         let doubts = &mut self.doubts;
         let doublings = doubts.times_withheld.min(MAX_WITHHOLD_DOUBLINGS);

@@ -10,8 +10,9 @@ use crate::limits::{MinRate, STALL_TIMEOUT};
 
 /// Block requests that are always allowed: one in transit, and one being served.
 const MIN_REQUESTS: usize = 2;
-/// Bytes per second that allow one more request. With less, a response would come near the rate at
-/// which it stalls. With more, peers with slow uploads would not be used in parallel.
+/// One more concurrent request is allowed for each multiple of this download rate, in bytes per
+/// second. With a lower value, responses would be so slow that they nearly stall. With a higher
+/// one, peers with slow uploads would not be used in parallel.
 const REQUEST_RATE: f64 = 32_000.0;
 /// The time over which the rate is averaged.
 const RATE_TIME: Duration = Duration::from_secs(2);
@@ -42,6 +43,7 @@ struct Sample {
     received: u64,
 }
 
+/// An estimate of our download rate, and of whether responses currently fill the link.
 #[derive(Debug, Default)]
 pub(super) struct Downlink {
     last_sample: Option<Sample>,
@@ -49,6 +51,7 @@ pub(super) struct Downlink {
     rate: f64,
     /// The highest recent `rate`.
     peak: f64,
+    /// Until when the link counts as busy. Each received byte of a response postpones this.
     busy_until: Duration,
 }
 
@@ -66,7 +69,8 @@ impl Downlink {
 
         let earned_time = BUSY_RATE.earned_by(arrivals.new_bytes);
         let recovery_seconds = (RECOVERY_BYTES / self.peak).min(MAX_RECOVERY_SECONDS);
-        // Bytes appear a frame at a time, so the pauses grow with the number of responses.
+        // Limit how far ahead the link counts as busy to the longest gap that we expect between
+        // bytes. Responses take turns frame by frame, so that gap grows with their number.
         let longest_pause =
             2 * STALL_TIMEOUT * arrivals.responses + Duration::from_secs_f64(recovery_seconds);
         self.busy_until = (self.busy_until.max(now) + earned_time).min(now + longest_pause);

@@ -14,8 +14,8 @@ use super::unavailable_blocks::AwaitedBlock;
 /// Maximum bytes of blocks and signature hints buffered or in flight. The next block in order is
 /// always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
-/// There is a backlog once this many bytes of consecutive blocks are downloaded. Validation then
-/// limits sync, and not the network.
+/// There is a backlog once this many bytes of consecutive blocks are downloaded but not yet
+/// accepted. Validation, and not the network, is then the bottleneck.
 const BACKLOG_BYTES: usize = 1 << 20;
 /// The limit for new requests during a backlog, including the blocks under validation.
 /// Downloading further ahead would only cost memory: a decoded block takes three times its size.
@@ -26,7 +26,7 @@ const BACKLOG_WINDOW_BYTES: usize = 4 << 20;
 pub(super) const MAX_VALIDATING: usize = 1_536;
 /// Further blocks wait once this many bytes are under validation. This fills three of the chain's
 /// segments, even if each segment is one full block.
-const MAX_VALIDATING_BYTES: usize = 5 << 19;
+const MAX_VALIDATING_BYTES: usize = 2_560 << 10;
 /// Initial estimate of the average block size, in bytes.
 const INITIAL_BLOCK_SIZE: usize = 64 << 10;
 /// Each block contributes one part in this many to the moving average of block sizes.
@@ -118,7 +118,7 @@ pub(crate) struct Reconstructing {
     pub(crate) block: BlockHash,
     /// The block is not requested from this peer, whose link may still carry its transactions.
     pub(crate) peer: PeerKey,
-    /// Whether the block is not requested from other peers either.
+    /// Whether we rely on this reconstruction alone, and so request the block from no peer.
     pub(crate) is_exclusive: bool,
 }
 
@@ -223,7 +223,7 @@ impl Downloads {
         has_changed
     }
 
-    /// Whether the node counts on a reconstruction for one of its blocks.
+    /// Whether we rely on a compact block's reconstruction, instead of a download, for any block.
     pub(super) fn is_reconstructing(&self) -> bool {
         self.reconstructions.iter().any(|reconstruction| reconstruction.is_exclusive)
     }
@@ -242,6 +242,7 @@ impl Downloads {
         wanted.is_some_and(|wanted| !matches!(wanted.stage, Stage::Open { .. }))
     }
 
+    /// Removes all records of a disconnected peer, and unassigns its blocks.
     pub(super) fn forget_peer(&mut self, peer: PeerKey) {
         for wanted in self.wanted.values_mut().chain(self.detached.values_mut()) {
             wanted.give_up_on(peer);
@@ -357,6 +358,7 @@ impl Downloads {
         self.average_size.max(1)
     }
 
+    /// Finds a block in the window, or among the detached blocks.
     fn get_mut(&mut self, hash: &BlockHash) -> Option<&mut Wanted> {
         match self.heights.get(hash) {
             Some(height) => self.wanted.get_mut(height),
@@ -376,7 +378,8 @@ impl Downloads {
             .sum()
     }
 
-    /// The limit on [`Self::load`] for new requests.
+    /// The most bytes that may be buffered or in flight for a new request to be sent. The limit
+    /// shrinks during a backlog, but always leaves space for two blocks of average size.
     fn window(&self) -> usize {
         let mut validating_bytes = 0;
         let mut ready_bytes = 0;
@@ -393,7 +396,8 @@ impl Downloads {
         BACKLOG_WINDOW_BYTES.saturating_sub(validating_bytes).max(2 * self.average_size)
     }
 
-    /// Selects the blocks to request from `peer` now, in chain order.
+    /// Selects the blocks to request from `peer` now, in chain order. `best_height` is the height
+    /// of the peer's chain. The first missing block is selected even if the window is full.
     pub(super) fn choose(
         &self,
         now: Duration,

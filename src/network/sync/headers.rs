@@ -1,4 +1,8 @@
 //! Header sync: selects peers to request headers from, and handles their responses.
+//!
+//! A peer's *claim* is the best chain that its status reports. We request its headers if it has
+//! more work than the *sync target*, the chain whose blocks we download. If one response does not
+//! prove enough work, a *presync* verifies the whole chain's work before any header is stored.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -50,9 +54,11 @@ struct Candidate {
     key: PeerKey,
 }
 
-/// Whether nothing speaks against the peer's claim.
+/// Whether the peer's claim is plausible: its requests have not stalled, and we know of nothing
+/// wrong with its chain.
 fn is_credible(peer: &Peer, now: Duration) -> bool {
-    // In a presync, the peer has delivered headers, so a request must fail and not just be slow.
+    // A peer in a presync has already delivered headers, so one slow response is excused. If that
+    // request then fails, the failure counts as a second stall.
     let excused_stalls = if peer.headers.presync_heights().is_some() { 1 } else { 0 };
     peer.stalls <= excused_stalls && peer.claim.obstacle(now).is_none()
 }
@@ -120,6 +126,7 @@ fn locator(shared: &Shared, peer: &Peer, next: Next) -> Vec<BlockHash> {
     resume_after.iter().chain(&shared.snapshot.locator).copied().take(MAX_LOCATOR).collect()
 }
 
+/// Decides which peers to request headers from. The state of each peer is in `Shared`.
 #[derive(Debug, Default)]
 pub(super) struct HeaderSync {
     /// Headers requests for credible claims since a peer last proved a better chain. Each new tip
@@ -128,7 +135,8 @@ pub(super) struct HeaderSync {
 }
 
 impl HeaderSync {
-    /// Whether the node waits for the headers of a peer's claim.
+    /// Whether we believe a peer's claim, and so wait for its headers. The peer must be credible,
+    /// and not too many requests, to any peer, may have ended without proving a claim.
     pub(super) fn believes(&self, shared: &Shared, peer: &Peer) -> bool {
         let fork_headers = UNPROVEN_HEADERS_PER_BLOCK * shared.snapshot.tip_height as usize;
         let max_requests = MAX_UNPROVEN_REQUESTS + fork_headers / MAX_HEADERS;
@@ -167,10 +175,12 @@ impl HeaderSync {
         best.map(|best| BetterChain::new(best, fork_height, tip_height))
     }
 
+    /// Forgives one unproven request, because our chain has grown.
     pub(super) const fn on_new_tip(&mut self) {
         self.unproven_requests = self.unproven_requests.saturating_sub(1);
     }
 
+    /// Marks overdue headers requests as stalled, which frees their download slots.
     pub(super) fn check_stalls(shared: &mut Shared) {
         for (key, peer) in &mut shared.peers {
             if let Stage::Requested(deadline) = &mut peer.headers.stage
@@ -226,6 +236,7 @@ impl HeaderSync {
             return;
         }
 
+        // A presync does not occupy a download slot, so no limit applies to it.
         let (next, max_senders) = match (&peer.headers.presync, peer.headers.next) {
             (Some(presync), _) => (Next::After(presync.next()), usize::MAX),
             (None, Next::IfBetter) => (Next::IfBetter, MAX_HEADER_DOWNLOADS),
@@ -258,6 +269,8 @@ impl HeaderSync {
         shared.actions.push(SyncAction::RequestHeaders { peer: key, request, locator });
     }
 
+    /// Handles a headers response. Contiguous headers go to validation, and `on_validated`
+    /// continues with the result. An empty response ends the download.
     pub(super) fn on_response(shared: &mut Shared, key: PeerKey, headers: Vec<BlockHeader>) {
         let now = shared.now;
         let Some(peer) = shared.peers.get_mut(&key) else {
@@ -268,6 +281,8 @@ impl HeaderSync {
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);
 
         let last = headers.last().map(BlockHeader::hash);
+        // The response is empty or extends a chain that we know to be invalid, so it needs no
+        // validation.
         if let Some(invalid_tip) = peer.claim.invalid_tip()
             && headers.first().is_none_or(|first| first.prev_block == invalid_tip)
         {
@@ -276,8 +291,8 @@ impl HeaderSync {
         }
         let Some(last) = last else {
             // The response is empty, so the peer has sent all its headers.
-            let was_long = presync.is_some();
-            if peer.claim.settle(now, &shared.snapshot, presync.as_deref(), was_long) {
+            let continued_presync = presync.is_some();
+            if peer.claim.settle(now, &shared.snapshot, presync.as_deref(), continued_presync) {
                 shared.penalize(key, SyncMisbehavior::FalseClaim);
             }
             return;
@@ -313,6 +328,8 @@ impl HeaderSync {
         peer.claim.prove_by_headers(chain);
     }
 
+    /// Handles the validation result of a peer's headers: continues the download, checks the peer's
+    /// claim if the download has ended, or penalizes the peer.
     pub(super) fn on_validated(
         shared: &mut Shared,
         key: PeerKey,
@@ -344,11 +361,11 @@ impl HeaderSync {
                         .then_some(presync.next()),
                     None => is_full.then_some(last),
                 };
-                let was_long = presync_heights.is_some();
+                let continued_presync = presync_heights.is_some();
                 if let Some(hash) = resume_after {
                     peer.headers.next = Next::After(hash);
                     peer.headers.presync = presync;
-                } else if peer.claim.settle(now, snapshot, presync.as_deref(), was_long) {
+                } else if peer.claim.settle(now, snapshot, presync.as_deref(), continued_presync) {
                     shared.penalize(key, SyncMisbehavior::FalseClaim);
                 }
                 return;

@@ -1,4 +1,8 @@
 //! The sync state machine: dispatches events to header sync and block download.
+//!
+//! A peer's *claim* is the best chain that its status reports. The *sync target* is the chain with
+//! the most work that we have or that a peer can supply. All times are durations on the caller's
+//! monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -133,6 +137,7 @@ impl Sync {
         std::mem::take(&mut self.shared.actions)
     }
 
+    /// Adopts a snapshot of the local chain, unless a newer one has already arrived.
     fn on_snapshot(&mut self, snapshot: ChainSnapshot) {
         let shared = &mut self.shared;
         if snapshot.stamp < shared.snapshot.stamp {
@@ -152,6 +157,8 @@ impl Sync {
         self.blocks.on_snapshot(shared);
     }
 
+    /// Ends a failed request and pauses its peer. A timeout or a malformed response is also
+    /// penalized.
     fn on_failed(&mut self, request: RequestId, failure: RequestFailure) {
         let shared = &mut self.shared;
         let now = shared.now;
@@ -182,12 +189,13 @@ impl Sync {
         }
     }
 
-    /// Records the bytes that the node has `received` in total, which may excuse slow responses.
+    /// Samples the load on our own link, and extends the deadlines of requests while that link is
+    /// busy. `received` is the total number of bytes that the node has received.
     pub(crate) fn on_traffic(&mut self, now: Duration, received: u64, arrivals: Arrivals) {
         let is_busy = self.blocks.is_link_busy(now, received, arrivals);
         self.blocks.excuse_requests(&mut self.shared, now, is_busy);
-        // Only a block download excuses slow headers responses. Otherwise they would excuse each
-        // other.
+        // Extend the deadlines of headers requests only during a block download. Otherwise slow
+        // headers responses would keep the link busy, and so extend each other's deadlines.
         if is_busy && !self.blocks.downloads.is_empty() {
             for peer in self.shared.peers.values_mut() {
                 peer.headers.extend_deadline(now + STALL_TIMEOUT);
@@ -245,6 +253,7 @@ impl Sync {
         self.is_downloading() || self.best_claim(|_| true).is_some()
     }
 
+    /// The best claimed chain whose headers we are waiting for, if any.
     fn best_claim(&self, is_trusted: impl Fn(PeerKey) -> bool) -> Option<BetterChain> {
         let is_in_ibd = self.blocks.is_far_behind() && self.is_downloading();
         self.headers.best_claim(&self.shared, is_in_ibd, is_trusted)
@@ -272,6 +281,7 @@ impl Sync {
             download: self.downloading_chain(),
             claim: self.best_claim(is_trusted),
             has_other_chain: self.shared.peers.values().any(lacks_best_header),
+            // Sync does not know these two values. Its callers fill them in.
             is_connecting: false,
             lacks_mempool: false,
         }
@@ -301,6 +311,7 @@ impl Sync {
             best_height: snapshot.target_height,
             work: snapshot.target_work,
         };
+        // We have the target's blocks up to the parent of the first missing one.
         Some(BetterChain::new(target, first_missing_height - 1, snapshot.tip_height))
     }
 

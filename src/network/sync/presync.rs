@@ -54,6 +54,7 @@ impl Bits {
     }
 }
 
+/// Which of the two downloads of the chain is in progress.
 #[derive(Debug)]
 enum Pass {
     /// Headers are validated and discarded.
@@ -278,6 +279,8 @@ pub(crate) fn check_work(
         // Verify proof of work first, or the last header could claim enough work for all the
         // others.
         check_header_context_free(spec, header, &header.hash())?;
+        // The check above rejects an invalid target. A header whose work would overflow the sum
+        // adds nothing, which can only understate the chain's work.
         let header_work = header.bits.to_target().map_or(Work::ZERO, |target| target.work());
         work = work.checked_add(header_work).unwrap_or(work);
     }

@@ -56,16 +56,20 @@ impl LagThreshold {
     }
 }
 
+/// The work of one block. Stored headers have valid targets, so the fallback of 0 is not used.
 fn block_work(header: &BlockHeader) -> f64 {
     header.bits.to_target().map_or(0.0, |target| target.work().to_f64())
 }
 
 impl SyncProgress {
+    /// Computes the progress from our chain and from what sync knows of the `peers`' chains. A tip
+    /// with less than `minimum_work` never counts as synced.
     pub(crate) fn of(reader: &ChainReader, peers: PeerChains, minimum_work: Work) -> Self {
         // The tip is read last, so that a burst of new blocks does not look like a lag.
         let best = reader.best_header();
         let tip = reader.tip();
-        // The harder of these two blocks is the unit, because one may have an emergency target.
+        // Measure the lag in units of one block's work. Use the harder of these two blocks, because
+        // the emergency difficulty adjustment may have made one of them unusually easy.
         let unit_work = block_work(&best.header).max(block_work(&tip.header));
         let threshold =
             LagThreshold { tip_work: tip.chainwork, margin: f64::from(IBD_THRESHOLD) * unit_work };

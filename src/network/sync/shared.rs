@@ -1,4 +1,7 @@
 //! What header sync and block download share: the peers, the chain snapshot and the requests.
+//!
+//! A peer's *claim* is the best chain that its status reports. A *presync* is a first pass over its
+//! headers, which verifies their total work before any of them is stored.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,7 +26,7 @@ const FAST_RESPONSE: Duration = Duration::from_secs(1);
 const MIN_REQUEST_BYTES: usize = 64 << 10;
 /// Maximum request size in bytes: one full block with its hints. A response takes several times its
 /// size in memory while it is decoded, but a smaller one would leave a distant peer's link idle.
-const MAX_REQUEST_BYTES: usize = 5 << 18;
+const MAX_REQUEST_BYTES: usize = 1_280 << 10;
 /// Request size in bytes before the peer's throughput is known.
 const INITIAL_REQUEST_BYTES: usize = 256 << 10;
 
@@ -89,6 +92,7 @@ impl HeaderPeer {
         self.presync.as_ref().map_or(0, |presync| presync.bytes())
     }
 
+    /// Schedules a headers request, because the peer has sent a block whose parent we lack.
     pub(super) fn on_unknown_parent(&mut self) {
         // Do not restart a presync, or every newly mined block would reset it.
         if self.next == Next::IfBetter && self.presync.is_none() {
@@ -134,7 +138,7 @@ pub(super) struct BlockPeer {
     /// Whether the peer has sent a bad block, or was granted more time for a response that then
     /// delivered nothing. Its deadlines are no longer extended.
     pub(super) is_unreliable: bool,
-    /// Whether the peer's last response was unmetered.
+    /// Whether the peer served its last response without charging its size to our quota.
     pub(super) is_unmetered: bool,
 }
 
@@ -143,6 +147,7 @@ impl BlockPeer {
         Self { request_bytes: INITIAL_REQUEST_BYTES, ..Self::default() }
     }
 
+    /// Ends the backoff after empty responses, because the peer has reported a new tip.
     pub(super) const fn on_new_tip(&mut self) {
         self.empty_responses = 0;
         self.retry_at = Duration::ZERO;
@@ -167,6 +172,7 @@ impl BlockPeer {
     }
 }
 
+/// What sync knows about one connected peer.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) claim: Claim,
@@ -199,12 +205,14 @@ impl Peer {
     }
 }
 
+/// The state that both header sync and block download read and change.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) snapshot: ChainSnapshot,
     pub(super) peers: BTreeMap<PeerKey, Peer>,
     /// The headers and blocks requests in flight.
     pub(super) requests: BTreeMap<RequestId, PeerKey>,
+    /// The number in the most recently issued `RequestId`.
     pub(super) last_request: u64,
     /// The time of the latest event or tick.
     pub(super) now: Duration,

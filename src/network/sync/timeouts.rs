@@ -24,15 +24,17 @@ pub(crate) struct Progress {
     pub(crate) is_receiving: bool,
 }
 
-/// Says when a request is overdue. A stalled request stays open, and a late response is accepted,
-/// but other peers are tried too.
+/// The time at which a request is overdue. A stalled request stays open, and a late response is
+/// accepted, but other peers are tried too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Deadline {
+    /// The request stalls at this time.
     At(Duration),
     Stalled,
 }
 
 impl Deadline {
+    /// Postpones the deadline to `until`, unless it is later already or the request has stalled.
     pub(super) fn extend_to(&mut self, until: Duration) {
         if let Self::At(at) = self {
             *at = until.max(*at);

@@ -1,4 +1,7 @@
 //! The events, actions and data types of the sync state machine.
+//!
+//! The *sync target* is the chain whose blocks we download. A *presync* is a first pass over a
+//! peer's headers, which verifies their total work before any of them is stored.
 
 use quarry_chain::PreparedBlock;
 use quarry_core::primitives::{BlockHash, BlockHeader, Work};
@@ -91,7 +94,7 @@ pub(crate) struct BlocksResponse {
     /// A compact block in place of `blocks`. The driver handles it, so [`Sync`](super::Sync) never
     /// receives one.
     pub(crate) compact: Option<Box<CompactBlock>>,
-    /// Whether the peer left this response's size out of its quota for us.
+    /// Whether the peer served this response without charging its size to our download quota.
     pub(crate) is_unmetered: bool,
 }
 
@@ -250,6 +253,8 @@ pub(crate) struct BetterChain {
 }
 
 impl BetterChain {
+    /// Describes the chain with the tip `end`, whose blocks we have up to `height`. `our_height` is
+    /// the height of our own tip.
     pub(super) const fn new(end: PeerStatus, height: u32, our_height: u32) -> Self {
         Self { end, height, replaced: our_height.saturating_sub(height) }
     }
@@ -269,6 +274,6 @@ pub(crate) struct PeerChains {
     pub(crate) has_other_chain: bool,
     /// Whether the node still waits for its peers after its start.
     pub(crate) is_connecting: bool,
-    /// Whether the node has yet to fetch the mempool of its first peers.
+    /// Whether the node has yet to fetch the mempools of the first peers that it connected to.
     pub(crate) lacks_mempool: bool,
 }

@@ -14,6 +14,7 @@ use super::timeouts::WITHHOLD_TIMEOUT;
 /// Base time for which chains through an unavailable block are excluded. They are retried, with a
 /// doubled pause, because a peer that has the block may have connected.
 const PAUSE: Duration = Duration::from_secs(60);
+/// Each repeated pause of a block is twice as long, up to 60 s × 2^2 = 240 s.
 const MAX_DOUBLINGS: u32 = 2;
 /// Maximum wait for a block even if untried peers remain, since an attacker can keep adding peers.
 const MAX_WAIT: Duration = WITHHOLD_TIMEOUT.saturating_mul(4);
@@ -28,6 +29,7 @@ pub(super) struct AwaitedBlock {
     pub(super) has_untried_peer: bool,
 }
 
+/// The period for which chains through one block are excluded.
 #[derive(Debug, Clone, Copy)]
 struct Pause {
     until: Duration,
@@ -68,6 +70,7 @@ impl UnavailableBlocks {
         self.awaited = None;
     }
 
+    /// Marks a block unavailable. If too many are tracked, drops the pause that ends first.
     fn pause(&mut self, now: Duration, hash: BlockHash) {
         let repeats = self.pauses.get(&hash).map_or(0, |pause| pause.repeats + 1);
         let until = now + PAUSE * (1 << repeats.min(MAX_DOUBLINGS));

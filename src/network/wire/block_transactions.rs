@@ -61,6 +61,7 @@ impl BlockTransactionsRequest {
             return Err(WireError::Missing("gaps"));
         }
         check_limit("gaps", message.gaps.len(), MAX_BLOCK_TRANSACTIONS)?;
+        // The index that overflowed has no representable value, so the error reports the maximum.
         let indexes = indexes_from_gaps(&message.gaps).ok_or(WireError::TooLarge {
             field: "transaction index",
             limit: u32::MAX as usize - 1,

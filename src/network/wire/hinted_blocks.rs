@@ -1,4 +1,7 @@
 //! Blocks responses whose blocks stay serialized, with the signature hints of protocol version 2.
+//!
+//! *Hints* are optional data, 32 bytes for each signature, that speed up the verification of a
+//! block.
 
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -138,6 +141,7 @@ fn check_blocks(blocks: &[Vec<u8>]) -> Result<(), WireError> {
     blocks.iter().try_for_each(|block| check_limit("block", block.len(), MAX_BLOCK_BYTES))
 }
 
+/// Checks a response's length and its number of blocks, before it is decoded.
 fn check_size(bytes: &[u8]) -> Result<(), WireError> {
     check_limit("response", bytes.len(), MAX_BLOCKS_RESPONSE)?;
     check_count(bytes, BLOCKS_FIELD, "blocks", MAX_BLOCKS)

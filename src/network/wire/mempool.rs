@@ -1,4 +1,9 @@
 //! Messages of the paginated mempool sync protocol.
+//!
+//! A node fetches the transactions that gossip has missed by paging through a peer's mempool. A
+//! *digest* is a checksum of a set of txids. The requester divides its txids into *buckets* and
+//! sends the digest of each, so that the peer lists only the buckets that differ. A *basic peer*
+//! supports no digests.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! The state machine that tracks each compact block under reconstruction.
+//!
+//! A compact block (BIP152) has a header, the coinbase, and a short ID for each other transaction.
+//! We look those up in the mempool, and request the missing ones from the announcing peer. If that
+//! fails, the block is *left to sync*, which downloads it in full.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -131,7 +135,7 @@ pub(crate) struct CompactBlocks {
     quotas: HashMap<PeerKey, TokenBucket>,
     /// Peers that were granted more time for a reconstruction that then failed. Their deadlines are
     /// no longer extended.
-    unreliable: HashSet<PeerKey>,
+    unreliable_peers: HashSet<PeerKey>,
     /// The latest blocks for which we have fallen back to a full download. Further announcements do
     /// not hold it up, or an attacker could delay a block forever by repeating them.
     left_to_sync: VecDeque<BlockHash>,
@@ -286,7 +290,7 @@ impl CompactBlocks {
 
     /// Extends the stall timeout of a request whose response is arriving.
     pub(crate) fn on_progress(&mut self, id: ReconstructionId, progress: Progress) {
-        if !self.unreliable.contains(&id.peer)
+        if !self.unreliable_peers.contains(&id.peer)
             && let Some(entry) = self.entries.get_mut(&id)
             && let State::Requesting(request) = &mut entry.state
             && let Some(stall_at) = &mut request.stall_at
@@ -386,7 +390,7 @@ impl CompactBlocks {
     ) -> Option<Action> {
         let entry = self.entries.remove(&id)?;
         if entry.was_extended {
-            self.unreliable.insert(id.peer);
+            self.unreliable_peers.insert(id.peer);
         }
         self.fall_back(now, id, header, entry.since)
     }
@@ -408,6 +412,7 @@ impl CompactBlocks {
         Some(self.fetch_full(id.peer, header))
     }
 
+    /// Leaves a block to sync, and returns the action that starts its full download.
     fn fetch_full(&mut self, peer: PeerKey, header: BlockHeader) -> Action {
         let hash = header.hash();
         if !self.left_to_sync.contains(&hash) {
@@ -417,8 +422,9 @@ impl CompactBlocks {
         Action::FetchFull { peer, header }
     }
 
-    /// Refills the quota of a peer whose announcement has become a valid block without a request.
-    /// The quota would otherwise turn a quick series of blocks into full downloads.
+    /// Handles a block that the chain has accepted. If our mempool had all its transactions,
+    /// refills the announcing peer's quota, which would otherwise turn a quick series of blocks
+    /// into full downloads.
     pub(crate) fn on_accepted(&mut self, id: ReconstructionId) {
         if !self.entries.get(&id).is_some_and(|entry| entry.has_requested) {
             self.refill_quota(id.peer);
@@ -442,7 +448,7 @@ impl CompactBlocks {
         let ids: Vec<_> = self.entries.keys().filter(|id| id.peer == peer).copied().collect();
         let actions = ids.into_iter().filter_map(|id| self.on_request_failed(now, id)).collect();
         self.quotas.remove(&peer);
-        self.unreliable.remove(&peer);
+        self.unreliable_peers.remove(&peer);
         actions
     }
 

@@ -61,6 +61,7 @@ pub(super) fn check_announcement(
     }
 }
 
+/// Classifies the error with which the chain has rejected an announced header.
 fn announcement_result(error: &SubmitError, header: &BlockHeader) -> AnnouncementResult {
     match error {
         SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
@@ -115,6 +116,8 @@ pub(super) async fn submit_gossip_header(
 ) -> TaskResult {
     let proven_chain = match chain.submit_headers(vec![header]).await {
         Ok(_) => snapshots.add_chain(chain.reader(), &header.hash()),
+        // The header was rejected, so it proves nothing. Any other error means that the chain has
+        // stopped.
         Err(error) if headers_result(&error).is_some() => None,
         Err(error) => return TaskResult::ChainStopped(error.to_string()),
     };

@@ -1,5 +1,9 @@
 //! Block relay: checks and forwards peers' announcements, submits their blocks to the chain, and
 //! announces the blocks that did not arrive by gossip.
+//!
+//! An *announcement* is a gossip message with a full block, a compact block or a header. It is an
+//! *orphan* while its parent's header is unknown. A `source` of `None` is a peer that has
+//! disconnected since it sent the announcement.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,8 +29,9 @@ use crate::wire::limits::MAX_GOSSIP_BLOCK;
 /// Maximum blocks of a new branch that are announced along with its tip, as in Bitcoin Core.
 const MAX_ANNOUNCED_BLOCKS: usize = 8;
 
-/// Maximum bytes with which one full block is forwarded to the mesh, as for eight peers. Beyond
-/// that, we announce a compact block once we have connected the block.
+/// Maximum total bytes for forwarding one full block to all mesh peers: enough for eight copies of
+/// the largest. A block that needs more is not forwarded, and we announce it ourselves once we have
+/// connected it.
 const MAX_FORWARDED_BYTES: usize = 8 * MAX_GOSSIP_BLOCK;
 
 /// The cost of one block or header in the validation quota, which counts messages.
@@ -309,6 +314,7 @@ impl BlockRelay {
             }
             return;
         }
+        // `None` means that the ancestors were too many or too large, so only the tip is announced.
         let ancestors = self.unannounced.replace(Vec::new()).unwrap_or_default();
         for block in ancestors.into_iter().chain([block]) {
             if !self.is_recent(&block.hash()) {
@@ -317,6 +323,8 @@ impl BlockRelay {
         }
     }
 
+    /// Queues a block to be announced along with the next tip. If it does not fit, discards the
+    /// whole queue; peers then get those blocks by sync.
     fn announce_later(&mut self, block: Arc<CheckedBlock>) {
         if let Some(blocks) = &mut self.unannounced
             && blocks.len() < MAX_ANNOUNCED_BLOCKS
@@ -340,6 +348,7 @@ impl BlockRelay {
         self.publish(ctx, &announcement(block));
     }
 
+    /// Gossips an announcement, and records its recipients.
     fn publish(&mut self, ctx: &mut Context, message: &BlockGossip) {
         let hash = message.header().hash();
         self.recent_blocks.insert(hash, Form::of(message));

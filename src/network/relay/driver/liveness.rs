@@ -1,4 +1,7 @@
 //! Finds the mesh peers whose block gossip has stopped although their connection works.
+//!
+//! We learn of a peer's new tip in two ways: by gossip, and from the status message that peers
+//! exchange. If only the status reports new tips, the peer's gossip stream is probably broken.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -37,8 +37,8 @@ fn page(
     })
 }
 
-/// The IDs of the page that follows `after`, among the transactions that pass `filter`. Those
-/// transactions fit into one response of [`transactions`].
+/// The txids of the page that follows `after`, among the transactions that pass `filter`. The page
+/// is small enough for the peer to fetch all those transactions with one further request.
 fn ids(
     mempool: &MempoolHandle,
     after: Option<MempoolCursor>,
@@ -51,6 +51,8 @@ fn ids(
     };
     let after = after.map(Cursor::from_bytes);
     let max_bytes = MAX_MEMPOOL_PAGE_BYTES as u64;
+    // Count each transaction as at least this many bytes, so that a page has at most
+    // `MAX_MEMPOOL_IDS` txids.
     let min_size = max_bytes.div_ceil(MAX_MEMPOOL_IDS as u64);
     let page = mempool.difference_blocking(peer_summary, after, max_bytes, min_size)?;
     Ok(MempoolPage {

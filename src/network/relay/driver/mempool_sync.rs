@@ -1,5 +1,9 @@
 //! Drives mempool sync: requests pages of peers' mempools.
 //!
+//! Mempool sync fetches the transactions that gossip has missed. A *digest* is a short checksum of
+//! a set of txids: a status has one for the whole mempool, and a request has one for each *bucket*
+//! into which the txids are divided. A *basic peer* supports no digests.
+//!
 //! A page takes two requests. The first carries the digests of our mempool, and returns the IDs in
 //! the buckets that differ. The second fetches the transactions that we lack. A basic peer sends
 //! the whole page instead.
@@ -47,6 +51,7 @@ impl MempoolSyncDriver {
     pub(crate) fn on_status(&mut self, ctx: &mut Context, id: &PeerId, status: &Status) {
         let now = ctx.now();
         let is_trusted = ctx.is_trusted(id);
+        // A peer with the same digest has all our transactions, so they count as broadcast.
         if status.mempool_digest == Some(ctx.mempool.digest()) {
             let unbroadcast = ctx.mempool.with_unbroadcast(HashSet::clone);
             ctx.mempool.mark_broadcast(unbroadcast);
@@ -87,9 +92,10 @@ impl MempoolSyncDriver {
             return;
         }
 
-        // While gossip is queued on a slow link, leave recent transactions for a later comparison.
-        // The peer's may still be on their way to us, unless it had them before it connected. If
-        // our own are queued, the peer would list all those that it has received so far.
+        // While gossip may be queued on a slow link, leave recent transactions for a later
+        // comparison. The peer's recent transactions may still be on their way to us, unless it had
+        // them before it connected. And while ours are on their way to the peer, the digests
+        // differ, so that it would list txids that we already have.
         let is_gossip_queued =
             relay.is_receiving(now) || ctx.swarm.behaviour().gossip.may_have_backlog();
         let min_age = if is_gossip_queued && !has_gap {

@@ -1,5 +1,8 @@
 //! Transaction relay: gossips each transaction that is new to our mempool to all peers but its
 //! source. A peer's batch is forwarded as it is if we can, so that gossipsub recognizes its copies.
+//!
+//! An *orphan* is a transaction whose parent the mempool lacks. A *basic peer* does not support the
+//! periodic comparison of mempools, so we rebroadcast our own transactions to it instead.
 
 use std::hash::RandomState;
 use std::sync::Arc;
@@ -57,8 +60,10 @@ pub(crate) struct TransactionRelay {
     /// The batches under validation, in order of arrival. Separate tasks could submit or forward a
     /// child before its parent.
     pub(crate) validations: FuturesOrdered<BoxFuture<'static, Validated>>,
+    /// Limits the bytes of each peer's batches that are under validation.
     quota: ValidationQuota,
-    /// Limits relayed batches to what a peer tolerates if it already has all of them.
+    /// Limits the rate at which we forward batches. A peer disconnects us for too many useless
+    /// messages, and we stay below that limit even if it already has every batch.
     relayed: TokenBucket,
     outbox: Outbox,
     /// The peer that sent each orphan, oldest first. The hasher is keyed, because peers choose the
@@ -132,8 +137,9 @@ impl TransactionRelay {
             self.record_orphans(result.orphans, key);
         }
 
-        // Beyond this quota, batches are not forwarded. Their transactions go to all peers, even
-        // their source, so that those of different sources can share our own, larger batches.
+        // A batch beyond our forwarding quota is not forwarded. We announce its new transactions
+        // ourselves instead, to all peers including the source, so that transactions from different
+        // sources can be merged into fewer, larger batches.
         let has_quota = result.new.is_empty() || self.relayed.try_acquire(now, 1);
         let acceptance = match result.relay {
             MessageAcceptance::Accept if !has_quota => MessageAcceptance::Ignore,
@@ -275,7 +281,8 @@ fn publish(ctx: &mut Context, batch: &Batch, round: u32) {
         Err(PublishError::Duplicate) if let Ok(round) = getrandom::u32() => {
             publish(ctx, batch, round)
         }
-        // A status follows a subscription or a full queue, and starts mempool sync.
+        // Nothing is lost: we send our status when a peer subscribes or its queue is full, and the
+        // peer then fetches the transactions by mempool sync.
         Err(PublishError::NoPeersSubscribedToTopic | PublishError::AllQueuesFull(_)) => {}
         Err(error) => log::error!(%error, "cannot publish gossip message"),
     }

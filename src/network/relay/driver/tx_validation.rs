@@ -100,6 +100,7 @@ async fn rejections(
 
     let mut rejections = Vec::with_capacity(failed.len());
     for (tx, error) in failed {
+        // `last` consumes all entries of this transaction, so that the next one starts at its own.
         let conflict = spenders.by_ref().take(tx.inputs.len()).flatten().last();
         rejections.push(Rejection { txid: tx.txid(), error, conflict });
     }
@@ -111,6 +112,8 @@ pub(super) const fn is_orphan(error: &RejectError) -> bool {
     matches!(error, RejectError::MissingInputs { .. })
 }
 
+/// Decides from the mempool's result for each transaction whether the batch is forwarded, ignored
+/// or rejected.
 fn batch_result(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
 ) -> BatchResult {

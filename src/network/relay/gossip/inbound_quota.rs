@@ -35,20 +35,22 @@ use crate::timer::Clock;
 
 type HandlerEvent = THandlerOutEvent<GossipBehaviour>;
 
-/// The state that a message leaves for two minutes, in bytes.
+/// The bytes that gossipsub retains for each message during the two minutes of its duplicate cache.
 const MESSAGE_COST: usize = 512;
 /// The size of a message's data is divided by this, because the data is cached for under 10 s.
 const DATA_DISCOUNT: usize = 16;
-/// The state of each item of a control message, besides its bytes.
+/// The bytes that gossipsub retains for each item of a control message, besides the item itself.
 const ITEM_COST: usize = 64;
-/// How long further copies of a message are free. Every peer forwards one within moments.
+/// How long further copies of a message are dropped without a charge. All peers forward their
+/// copies within moments.
 const COPY_TIME: Duration = Duration::from_secs(10);
 /// The rate of a slow link, 256 kbit/s. We estimate the send backlog from it, because gossipsub
 /// does not reveal what a real link has yet to send.
 const SLOW_BYTES_PER_SECOND: f64 = 32e3;
 /// A shorter backlog is not noticeable.
 const MIN_BACKLOG: Duration = Duration::from_secs(1);
-/// A longer backlog is not tracked, because a status poll overtakes it anyway.
+/// The estimated backlog is capped at this, because peers learn of our tip from a status poll by
+/// then anyway.
 const MAX_BACKLOG: Duration = Duration::from_secs(30);
 
 /// An application score at which gossipsub publishes nothing to a peer.
@@ -69,6 +71,7 @@ pub(crate) struct InboundQuota {
     /// The messages that were charged to a quota, and when, oldest first. The hasher is keyed,
     /// because peers choose the IDs.
     admitted: LinkedHashMap<MessageId, Duration, RandomState>,
+    /// The transaction batches that may still be in the send queues.
     window: SendWindow,
     /// When a slow link would have sent all our transactions.
     drained_at: Duration,
@@ -139,7 +142,9 @@ impl InboundQuota {
         self.drained_at > self.clock.now() + MIN_BACKLOG
     }
 
-    /// Removes the batches that have left the [`SendWindow`] from the queues and the cache.
+    /// Removes the oldest batches from gossipsub's send queues and cache, while the queues could
+    /// exceed their limit. Gossipsub has no API for that, so we pass it an IDONTWANT for the batch
+    /// in the name of each public inbound peer.
     fn withdraw_excess(&mut self) {
         while let Some(id) = self.window.pop_excess(self.quotas.len()) {
             let event = self.upgrade.as_ref().and_then(|upgrade| idontwant(upgrade, &id));
@@ -161,6 +166,7 @@ impl InboundQuota {
         }
     }
 
+    /// Puts a new connection under a quota.
     fn add_quota(&mut self, now: Duration, connection: ConnectionId, peer: PeerId) {
         // The quota starts empty. Otherwise each reconnection would earn a full one.
         let mut quota = gossip_state_quota();
@@ -276,8 +282,9 @@ impl NetworkBehaviour for InboundQuota {
         if ip_of(remote).is_some_and(is_local) {
             return Ok(handler);
         }
-        // Gossipsub queues 20,000 IDONTWANT messages (6 MB) for a peer that does not read, unless
-        // the first version reported for that peer lacks them.
+        // Gossipsub queues up to 20,000 IDONTWANT messages (6 MB) for a peer that does not read. It
+        // keeps the first protocol version that is reported for a peer, so report version 1.1,
+        // which has no IDONTWANT.
         self.upgrade = handler.listen_protocol().upgrade().clone().left();
         let mut versions = self.upgrade.iter().flat_map(UpgradeInfo::protocol_info);
         if let Some(version) = versions.find(|version| version.as_ref() == "/meshsub/1.1.0") {

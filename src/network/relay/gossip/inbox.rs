@@ -16,6 +16,7 @@ const MAX_WAIT: Duration = Duration::from_millis(100);
 /// Maximum waiting messages, each of up to 512 KiB. One more ends the wait of the oldest.
 const MAX_WAITING: usize = 32;
 
+/// What a gossip message carries, according to its topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Block,

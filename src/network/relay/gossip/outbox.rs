@@ -10,9 +10,9 @@ use super::settings::MAX_TRANSACTION_MESSAGE;
 use crate::sync::PeerKey;
 use crate::wire::limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS};
 
-/// Batches per [`PERIOD`] that are published before they are full. Beyond that rate, transactions
-/// wait for each other, because each message costs every node a validation and a cache entry.
-/// Half of this rate would double the longest wait, which is 0.2 s.
+/// Maximum batches per `PERIOD` that are published before they are full. Beyond that rate,
+/// transactions are collected for up to 0.2 s, because each message costs every node a validation
+/// and a cache entry.
 const BATCHES_PER_PERIOD: u64 = 10;
 const PERIOD: Duration = Duration::from_secs(2);
 /// Maximum encoding overhead of a batch with one transaction, in bytes.
@@ -81,6 +81,7 @@ impl Outbox {
         ready
     }
 
+    /// Removes all batches, regardless of the rate limit.
     pub(crate) fn take_all(&mut self) -> Vec<Batch> {
         std::mem::take(&mut self.batches)
     }

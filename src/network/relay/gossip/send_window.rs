@@ -53,7 +53,9 @@ impl SendWindow {
     }
 }
 
-/// The event of a received IDONTWANT. Its fields are private, so gossipsub's codec builds it.
+/// Builds the handler event for an IDONTWANT of the message `id`, as if a peer had sent it. The
+/// event's fields are private, so we encode the frame by hand and let gossipsub's codec decode it.
+/// Returns `None` if the codec does not accept the frame.
 pub(super) fn idontwant(
     upgrade: &Upgrade,
     id: &MessageId,

@@ -1,4 +1,6 @@
 //! Gossipsub topics, configuration and peer scoring.
+//!
+//! P1 to P6 are the names of the score components in the gossipsub v1.1 specification.
 
 use std::collections::HashSet;
 use std::fmt::Display;
@@ -135,6 +137,8 @@ fn setup_error(error: impl Display) -> NetworkError {
     NetworkError::Setup { part: "gossip", reason: error.to_string() }
 }
 
+/// The gossipsub configuration: unsigned messages, which are forwarded only after our validation,
+/// on a mesh that includes every peer.
 fn config(topics: &Topics) -> Result<Config, NetworkError> {
     ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
@@ -179,7 +183,7 @@ fn score_thresholds() -> PeerScoreThresholds {
     }
 }
 
-/// Scoring removes malicious peers from the mesh.
+/// The peer scoring parameters, by which gossipsub removes malicious peers from the mesh.
 fn score_params(topics: &Topics) -> PeerScoreParams {
     PeerScoreParams {
         topics: [

@@ -97,6 +97,7 @@ pub(crate) enum Delivery {
     Failed,
 }
 
+/// The progress of a reservation, from the request until the peer has read the response.
 #[derive(Debug, Clone, Copy)]
 enum State {
     Queued,
@@ -115,6 +116,7 @@ enum State {
     },
 }
 
+/// The memory that one response needs or holds.
 #[derive(Debug)]
 struct Reservation {
     peer: PeerKey,
@@ -256,6 +258,8 @@ impl ResponseBudget {
         self.proven.remove(&peer);
     }
 
+    /// Finds the first queued response that fits its limits, or a stalled peer that blocks one. The
+    /// module documentation has the rules. Changes nothing.
     fn choose(&self, now: Duration, peer_count: usize) -> Option<BudgetAction> {
         let building = self.reservations.values().filter(|reservation| reservation.is_building());
         if building.count() >= MAX_CONCURRENT_BUILDS {

@@ -1,4 +1,7 @@
 //! Builds and decodes blocks responses. Both block, so they run in background tasks.
+//!
+//! Version 2 of the protocol sends each block with its *hints*: optional data that speeds up the
+//! verification of its signatures.
 
 use quarry_chain::{ChainReader, HintSource, PreparedBlock};
 use quarry_core::consensus::ChainSpec;
@@ -72,6 +75,7 @@ pub(crate) fn build_compact(
     let stored = look_up(reader, &hash)?.filter(|stored| stored.block.len() > TINY_BLOCK);
     if let Some(block) = stored.and_then(|stored| Block::from_bytes(&stored.block).ok()) {
         let txids = block.transactions.iter().map(Transaction::txid);
+        // Without a random nonce there is no compact form, and the full block is sent below.
         let message = BlockGossip::abbreviate(&block, txids, getrandom::u64().ok());
         if let BlockGossip::Compact(compact) = message {
             return Ok(Response::HintedBlocks(HintedBlocks {
@@ -83,6 +87,7 @@ pub(crate) fn build_compact(
     build(reader, &[hash], Version::V2, budget)
 }
 
+/// Reads a block and its hints. Returns `None` if the block is not stored or is marked invalid.
 fn look_up(reader: &ChainReader, hash: &BlockHash) -> Result<Option<HintedBlock>, NetworkError> {
     if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
         return Ok(None);

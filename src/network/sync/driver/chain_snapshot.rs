@@ -1,4 +1,7 @@
 //! Chain queries for sync and gossip: snapshots, the sync target and minimum-work checks.
+//!
+//! A *snapshot* is the view of the local chain that the sync state machine works with. It names the
+//! *sync target*: the chain with the most work that we have or that a connected peer can supply.
 
 use std::cmp::Reverse;
 use std::sync::Mutex;
@@ -130,6 +133,7 @@ impl SnapshotSource {
         }
 
         let start = reader.header_chain(&parent).ok_or(PresyncError::Unconnected)?;
+        // The headers must exceed `min_work`, but need only reach `minimum_work`, so subtract one.
         let min_work = min_work.max(self.minimum_work.saturating_sub(ONE_HASH));
         let unknown_headers = headers[first_unknown..].to_vec();
         check_work(reader.spec(), self.salt, min_work, start, unknown_headers, now)

@@ -1,4 +1,7 @@
 //! Remembers which peers have sent wrong signature hints.
+//!
+//! Hints are optional data that a peer sends with a block to speed up the verification of its
+//! signatures. The chain marks a peer's `HintSource` as failed when one of its hints is wrong.
 
 use std::collections::VecDeque;
 
@@ -12,6 +15,7 @@ const MAX_SOURCES: usize = 1_000;
 struct Entry {
     peer: PeerId,
     source: HintSource,
+    /// Whether `take_failed` has already returned this peer.
     is_reported: bool,
 }
 

@@ -1,4 +1,8 @@
 //! Drives the chain sync state machine: performs its requests and validations.
+//!
+//! The state machine has no I/O. It sees the local chain only through *snapshots*, which this
+//! driver takes in background tasks. *Hints* are optional data that a peer sends with a block to
+//! speed up the verification of its signatures.
 
 pub(crate) mod block_responses;
 mod chain_snapshot;
@@ -81,11 +85,13 @@ impl SyncDriver {
         }
     }
 
+    /// What the node knows about the chains of its peers.
     pub(crate) fn chains(&self, ctx: &Context) -> PeerChains {
         let is_trusted = |key| ctx.peers.by_key(key).is_some_and(|id| ctx.is_trusted(&id));
         PeerChains { is_connecting: ctx.startup.is_some(), ..self.machine.peer_chains(is_trusted) }
     }
 
+    /// How far the node is behind the best chain that it knows of.
     pub(crate) fn progress(&self, ctx: &Context) -> SyncProgress {
         SyncProgress::of(ctx.chain.reader(), self.chains(ctx), ctx.config.minimum_work)
     }
@@ -269,6 +275,7 @@ impl SyncDriver {
         }
     }
 
+    /// Sends the state machine's requests, starts its validations and applies its penalties.
     fn perform(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
         for action in actions {
             match action {
@@ -288,6 +295,7 @@ impl SyncDriver {
                     ));
                 }
                 SyncAction::ValidateBlocks(blocks) => self.submit(ctx, blocks),
+                // A timeout on a congested link is not penalized.
                 SyncAction::Misbehaved { peer, misbehavior: SyncMisbehavior::Silent }
                     if is_link_busy(ctx, peer) => {}
                 SyncAction::Misbehaved { peer, misbehavior } => {
@@ -299,6 +307,7 @@ impl SyncDriver {
         }
     }
 
+    /// Sends a blocks request. A single block near our tip is first requested in compact form.
     fn request_blocks(
         &mut self,
         ctx: &mut Context,
@@ -328,8 +337,8 @@ impl SyncDriver {
         self.machine.is_downloading_block(hash) && !self.compact_attempts.is_requested(hash)
     }
 
-    /// The version in which to request blocks: with hints, unless the peer is basic or sent wrong
-    /// ones.
+    /// The protocol version in which to request blocks. Version 2 adds hints, and is used unless
+    /// the peer supports only version 1 (`is_basic`) or has sent wrong hints.
     fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
         let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| !peer.is_basic);
         match ctx.peers.by_key(key).filter(serves_hints) {

@@ -1,7 +1,8 @@
-//! The wait for peers after a start, before the node mines or `send` pays.
+//! The wait for peers after a start, before the node mines or its wallet sends a payment.
 //!
-//! A node that mines before it knows the network's tip can outmine a young or paced network within
-//! a second, and so erase its blocks. One peer is not enough, because it may have just started too.
+//! A node that mines before it knows the network's tip can overtake a young network, or one that
+//! limits its hash rate, within a second, and so replace its blocks. Hearing from one peer is not
+//! enough, because that peer may have just started too.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ const MDNS_TIME: Duration = Duration::from_millis(1500);
 /// How long a peer that has rejected us counts as running. This exceeds the delay of the next dial.
 const REJECTION_MEMORY: Duration = Duration::from_secs(15);
 
-/// Ends the wait, unless a peer may still report or deliver a better chain.
+/// Ends the wait by clearing `ctx.startup`, unless a peer may still report or deliver a better
+/// chain. The time limits count from the start of the network task, as `ctx.now()` does.
 pub(crate) fn update(ctx: &mut Context, dialer: &Dialer, is_syncing: bool) {
     let Some(mut startup) = ctx.startup.take() else {
         return;

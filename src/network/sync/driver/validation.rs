@@ -113,6 +113,7 @@ fn drop_future_headers(reader: &ChainReader, now: u64, headers: &mut Vec<BlockHe
     let is_future = |header: &BlockHeader| {
         u64::from(header.time) > max_time && reader.header_info(&header.hash()).is_none()
     };
+    // If the very first header is in the future, nothing precedes it, and validation reports it.
     let index = match headers.iter().position(is_future) {
         None | Some(0) => return false,
         Some(index) => index,

@@ -102,7 +102,7 @@ pub struct Status {
     pub total_work: Work,
     /// The user agent. Characters other than printable ASCII are removed on receipt.
     pub agent: String,
-    /// The digest of the peer's mempool. A basic peer sends none.
+    /// A checksum of the txids in the peer's mempool, or `None` if the peer supports no digests.
     pub mempool_digest: Option<u64>,
     /// Whether the peer can do without the connection. It is ignored unless the status has a
     /// mempool digest.
@@ -225,6 +225,7 @@ impl Response {
             }
             Self::Mempool(page) => mempool::encode_response(page),
             Self::Addresses(entries) => addresses::encode_response(entries),
+            // `rate_limited` is set too, because the decoder reads `full` only along with it.
             Self::Full => proto::Status { rate_limited: true, full: true, ..Default::default() }
                 .encode_to_vec(),
             Self::RateLimited => encode_rate_limited(protocol),
@@ -341,6 +342,7 @@ fn decode_blocks_request(bytes: &[u8]) -> Result<Request, WireError> {
     Ok(Request::Blocks { hashes, compact: message.compact })
 }
 
+/// Returns the peer's status or `Response::Full`, or `None` if the request was rate-limited.
 fn decode_status_response(bytes: &[u8]) -> Result<Option<Response>, WireError> {
     let message = proto::Status::decode(bytes)?;
     if !message.rate_limited {
