@@ -1,4 +1,8 @@
 //! Block rules: context-free checks, contextual checks, and connection to the UTXO set.
+//!
+//! `violation(error)?` returns the error. Only mutation tests can switch a rule off, and validation
+//! then continues past it. In that case, `or_placeholder` supplies a stand-in for the value that
+//! the failed check should have produced.
 
 use std::sync::Arc;
 
@@ -122,6 +126,8 @@ pub fn check_hashed_block_context_free(
     Ok(checked)
 }
 
+/// Checks that the header commits to exactly these transactions: the merkle root matches, and
+/// neither duplicated nor 64-byte transactions make the tree ambiguous.
 fn check_merkle_commitment(checked: &CheckedBlock) -> Result<(), RuleError> {
     let expected = checked.block.header.merkle_root;
     let (computed, is_mutated) = merkle_root(&checked.txids);
@@ -152,6 +158,7 @@ fn check_coinbase_is_first(checked: &CheckedBlock) -> Result<(), RuleError> {
         violation(RuleError::CoinbaseMissing)?;
     }
     match checked.block.transactions.iter().skip(1).position(Transaction::is_coinbase) {
+        // The search skipped the first transaction, so its index is one too low.
         Some(index) => violation(RuleError::CoinbaseNotFirst { index: index + 1 }),
         None => Ok(()),
     }

@@ -270,7 +270,7 @@ impl RuleError {
         self.into()
     }
 
-    /// Whether this violation makes the block permanently invalid.
+    /// Classifies this violation: the block is permanently invalid, a mutated copy, or too new.
     pub const fn validation_result(&self) -> BlockValidationResult {
         match self {
             Self::MerkleRootMismatch { .. }

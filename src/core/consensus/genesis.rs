@@ -66,6 +66,7 @@ impl ChainSpec {
     }
 }
 
+/// Builds the genesis block's only transaction, which carries the spec's message and pays `value`.
 fn genesis_coinbase(spec: &ChainSpec, value: Amount) -> Transaction {
     let message = spec.genesis.message.as_bytes();
     let direct_push = u8::try_from(message.len()).expect("a spec's message has at most 75 bytes");

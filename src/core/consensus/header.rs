@@ -1,4 +1,7 @@
 //! Header rules: context-free and contextual checks.
+//!
+//! `violation(error)?` returns the error. Only mutation tests can switch a rule off, and validation
+//! then continues past it.
 
 use super::error::RuleError;
 use super::parent_context::ParentContext;

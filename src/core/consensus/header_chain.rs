@@ -92,7 +92,8 @@ impl HeaderChain {
     }
 }
 
-/// The work implied by a header's target. Does not check the proof of work.
+/// The work implied by a header's target. Does not check the proof of work. An invalid target
+/// counts as no work, but `extend` rejects such a header before it gets here.
 fn work_of(header: &BlockHeader) -> Work {
     header.bits.to_target().map_or(Work::ZERO, |target| target.work())
 }

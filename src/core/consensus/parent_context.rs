@@ -23,7 +23,8 @@ pub struct ParentContext {
     pub median_time_past: u32,
 }
 
-/// The median of timestamps in any order. For an even count, the upper of the two middle values.
+/// Sorts `times` in place and returns their median, or 0 if there are none. For an even count, the
+/// median is the upper of the two middle values.
 pub fn median_time(times: &mut [u32]) -> u32 {
     times.sort_unstable();
     times.get(times.len() / 2).copied().unwrap_or_default()

@@ -57,6 +57,7 @@ pub fn required_bits(spec: &ChainSpec, parent: &ParentContext, time: u32) -> Req
 
     // The emergency difficulty adjustment applies only if the block is overdue.
     let overdue = i64::from(time) - i64::from(parent.latest_time) - i64::from(stall_after);
+    // Otherwise `overdue` is negative, so the conversion fails and there are no doublings.
     let doublings = u32::try_from(overdue).map_or(0, |seconds| seconds / stall_doubling);
     // Start from the rounded base, so that a block that is not late gets exactly the base target.
     let base = base.to_compact();
@@ -76,6 +77,9 @@ pub fn times_with_equal_bits(
     let Retarget::Exponential { stall_after, stall_doubling, .. } = spec.retarget else {
         return earliest..=u32::MAX;
     };
+    // The emergency adjustment raises the target in steps of `stall_doubling` seconds. Find the
+    // step that contains `time`. The first step does not double yet, so it also covers all earlier
+    // timestamps.
     let overdue_from = parent.latest_time.saturating_add(stall_after);
     let doublings = time.saturating_sub(overdue_from) / stall_doubling;
     let step_start = overdue_from.saturating_add(doublings.saturating_mul(stall_doubling));
@@ -112,6 +116,7 @@ fn exponential_target(reference: Target, lateness: i64, half_life: i64, limit: T
 /// Approximates 2^x for 0 ≤ x < 1 within 0.013%, with the cubic polynomial of aserti3-2d. The
 /// argument and the result are fixed-point numbers.
 fn exp2_of_fraction(fraction: u128) -> u64 {
+    // The coefficients are scaled by 2^48. Adding 2^47 makes the shift below round to nearest.
     let polynomial = 195_766_423_245_049 * fraction
         + 971_821_376 * fraction.pow(2)
         + 5_127 * fraction.pow(3)

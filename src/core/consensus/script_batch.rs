@@ -1,5 +1,9 @@
 //! Script verification of many inputs at once, on top of [`verify_groups`].
 //!
+//! A *hint* is untrusted data that comes with a signature and speeds up its verification. It never
+//! changes the result. A *range* is a run of inputs of one transaction, and a *group* is a run of
+//! ranges that are rejected together, such as those of one block.
+//!
 //! The batch never rejects an input by itself. Any input that it does not accept goes to
 //! [`SharedScriptChecks::verify_inputs`], which decides and names the violated rule.
 
@@ -16,13 +20,15 @@ use crate::primitives::{Script, Transaction, hash160};
 /// Fewest inputs worth handing to another thread: about a millisecond of work.
 const MIN_BATCH: usize = 16;
 
-/// Number of inputs from which a larger batch gains little.
+/// The batch size, in inputs, beyond which a larger batch is hardly faster per input.
 pub const fn full_batch_size(is_hinted: bool) -> usize {
     if is_hinted { HINTED_BATCH } else { UNHINTED_BATCH }
 }
 
 /// The batch size that gives each of `threads` threads an equal share of `inputs` inputs.
 pub fn shared_batch_size(inputs: usize, threads: usize, is_hinted: bool) -> usize {
+    // Each thread verifies one batch per round. Use the fewest rounds for which no batch exceeds
+    // the full size.
     let rounds = inputs.div_ceil(threads * full_batch_size(is_hinted)).max(1);
     inputs.div_ceil(threads * rounds).max(MIN_BATCH)
 }
@@ -145,8 +151,10 @@ pub fn verify_range_groups(
         }
     }
 
-    // A group's first invalid signature precedes any failure found while collecting, and replaces
-    // it. The batch has left the rest of the group undecided.
+    // Report the invalid signatures. Collection stopped at a group's first malformed script, so an
+    // invalid signature belongs to an earlier input, and its error replaces that of the script. The
+    // batch does not name the violated rule, and skips the rest of the group, so verification
+    // resumes at that signature without batching.
     for position in outcome.invalid {
         let origin = origins[position];
         let group_end = end_of_group(origin.range_index);

@@ -163,8 +163,10 @@ impl ChainSpec {
     /// Returns a warning if the half-life is so long that the mean block interval can miss the
     /// target spacing by more than 1 %.
     pub fn half_life_warning(&self) -> Option<String> {
-        /// The longest safe half-life, in target spacings. Rounding to the compact form lowers the
-        /// target in each block, at worst by 2^-16 on average, and only slower blocks undo that.
+        /// The longest safe half-life, in target spacings. Each block rounds its target down to the
+        /// compact form, which in the worst case loses an average of 2^-16 of its value. The
+        /// adjustment makes up for that loss only when blocks are late, and the longer the
+        /// half-life, the later they have to be.
         const MAX_SPACINGS: u32 = 500;
         let Retarget::Exponential { half_life, .. } = self.retarget else {
             return None;
@@ -199,6 +201,7 @@ impl ChainSpec {
     /// halvings (BIP42).
     pub fn subsidy_at(&self, height: u32) -> Amount {
         let halvings = height / self.halving_interval;
+        // `checked_shr` fails for a shift of 64 or more, by which time no subsidy is left.
         let units = self.subsidy.units().checked_shr(halvings).unwrap_or(0);
         Amount::from_units(units).expect("a halved amount is below the amount")
     }

@@ -1,5 +1,8 @@
 //! The TOML format of a chain spec. Every field but `genesis.nonce` is required, and unknown fields
 //! are rejected.
+//!
+//! A chain spec holds the consensus parameters of a network. This module reads and writes it, and
+//! checks that each parameter is within its allowed range.
 
 use std::ops::RangeInclusive;
 
@@ -51,6 +54,8 @@ pub enum SpecError {
     GenesisWork,
 }
 
+/// A chain spec as written in TOML, before validation. `ChainSpec` documents the fields. Here,
+/// targets are hexadecimal strings, and the subsidy is in coins rather than satoshis.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SpecFile {
@@ -71,6 +76,7 @@ struct SpecFile {
     genesis: GenesisTable,
 }
 
+/// The `[retarget]` table: the difficulty adjustment rule, with its parameters in seconds.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", tag = "rule", deny_unknown_fields)]
 enum RetargetTable {
@@ -78,6 +84,7 @@ enum RetargetTable {
     Exponential { half_life: u32, stall_after: u32, stall_doubling: u32 },
 }
 
+/// The `[genesis]` table. `payout` is an address, or an uncompressed public key in hexadecimal.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct GenesisTable {
@@ -142,6 +149,7 @@ impl ChainSpec {
     /// # Errors
     /// [`SpecError`], which names the field and the allowed values.
     pub fn from_toml(text: &str) -> Result<Self, SpecError> {
+        // Do not search: a missing nonce is taken to be 0.
         Self::parse(text, 0..=0)
     }
 

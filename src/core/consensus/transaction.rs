@@ -1,4 +1,8 @@
 //! Transaction rules: context-free checks, input checks against the UTXO set, and script checks.
+//!
+//! `violation(error)?` returns the error. Only mutation tests can switch a rule off, and validation
+//! then continues past it. In that case, `or_placeholder` supplies a stand-in for the value that
+//! the failed check should have produced.
 
 use std::collections::HashSet;
 use std::ops::{Range, RangeInclusive};
@@ -49,6 +53,7 @@ fn check_version(tx: &Transaction) -> Result<(), RuleError> {
     }
 }
 
+/// A transaction must have an input and an output, and must not exceed the size limit.
 fn check_size(spec: &ChainSpec, tx: &Transaction) -> Result<(), RuleError> {
     if tx.inputs.is_empty() {
         violation(RuleError::NoInputs)?;
@@ -268,6 +273,8 @@ impl SharedScriptChecks {
     }
 }
 
+/// Verifies the P2PKH scripts of the inputs in `range`, one at a time, and returns the first
+/// failure. `key_hashes` has one entry for each input of `tx`, not only for those in `range`.
 fn verify_scripts(
     tx: &Transaction,
     key_hashes: &[PubkeyHash],

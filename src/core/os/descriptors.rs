@@ -25,7 +25,8 @@ impl Inherited {
             .flatten()
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
             .collect();
-        // The listing had a descriptor of its own, which is closed by now.
+        // Reading the directory opened a descriptor, which appears in the list but is closed by
+        // now. Keep only those that are still open.
         let is_open = |fd: RawFd| Path::new(FD_DIRECTORY).join(fd.to_string()).exists();
         descriptors.retain(|&fd| fd > STDERR && is_open(fd));
         Self(descriptors)

@@ -78,7 +78,8 @@ fn is_docker_bridge(name: &str) -> bool {
     is_docker || is_podman
 }
 
-/// Returns the subnets of all interfaces.
+/// Returns the subnets of all interfaces. If the system cannot list them, there are none, so no
+/// address is taken to be in a local subnet.
 fn subnets() -> impl Iterator<Item = Subnet> {
     if_addrs::get_if_addrs().unwrap_or_default().into_iter().map(|interface| {
         let address = interface.ip();

@@ -1,8 +1,9 @@
 //! Detects a Compose replica or a Kubernetes pod, and the modes that the kubelet imposes on volumes.
 //!
-//! Secret files must normally be private to their owner. A pod cannot always arrange that, and it
-//! has no other users to hide them from. These exceptions never apply outside a pod, where the same
-//! modes would mean a directory that is shared with other people.
+//! Quarry normally requires that only its owner can read a secret file. In a pod, the kubelet
+//! (Kubernetes' node agent) sets wider permissions on volumes, and there are no other users to hide
+//! the file from. The checks below recognize those permissions, so that callers can accept them.
+//! They never match outside a pod, where the same modes would expose the file to other people.
 
 use std::env;
 use std::fs::{self, File, Metadata};
@@ -32,7 +33,8 @@ fn is_ipv6_cluster() -> bool {
     env::var("KUBERNETES_SERVICE_HOST").is_ok_and(|host| host.parse::<Ipv6Addr>().is_ok())
 }
 
-/// Returns whether this process runs as a Compose replica, which joins the nodes on its LAN.
+/// Returns whether this process is one of several copies of a Docker Compose service, as indicated
+/// by `QUARRY_REPLICA`. Such a node connects to the other nodes on its LAN.
 pub fn is_replica() -> bool {
     env::var_os("QUARRY_REPLICA").is_some_and(|number| !number.is_empty())
 }

@@ -56,7 +56,8 @@ pub fn address_space_limit() -> Option<u64> {
 /// replaced since it started.
 pub fn own_program() -> io::Result<Command> {
     let path = env::current_exe()?;
-    // A process that is started through this link is named `exe`, so it is the second choice.
+    // This link leads to the running executable even after its file is deleted. It is only the
+    // fallback, because a process that is started through it is listed under the name `exe`.
     let image = Path::new("/proc/self/exe");
     let is_replaced = !path.exists() && image.exists();
     Ok(Command::new(if is_replaced { image } else { &path }))

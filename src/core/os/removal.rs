@@ -12,7 +12,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// that is reached through another symlink.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
-/// Watches a file and the directories above it.
+/// Watches a file and the directories above it for deletion or renaming. It holds the inotify
+/// descriptor, or `None` if it has to poll.
 pub struct RemovalWatch(Option<OwnedFd>);
 
 impl RemovalWatch {
@@ -28,12 +29,15 @@ impl RemovalWatch {
             return;
         };
         let timeout = Timespec::try_from(MAX_WAIT).ok();
+        // A failure only ends the wait early, and the caller checks the file in any case.
         let _ = poll(&mut [PollFd::new(events, PollFlags::IN)], timeout.as_ref());
         // Discard the events, so that the next wait blocks again.
         let _ = rustix::io::read(events, &mut [0; 1024]);
     }
 }
 
+/// Returns an inotify descriptor that becomes readable when `file` may have been removed. Returns
+/// `None` if the watch cannot be set up, in which case the caller polls.
 #[cfg(target_os = "linux")]
 fn inotify(file: &Path) -> Option<OwnedFd> {
     use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};

@@ -12,6 +12,7 @@ const ROOT_UID: u32 = 0;
 /// outside WSL.
 pub fn is_of_another_user(from: u16, to: u16) -> bool {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
+    // Skip a table that cannot be read: `tcp6` is absent without IPv6, and both are on macOS.
     let sockets: String = tables.into_iter().flatten().collect();
     let our_uid = fs::metadata("/proc/self").map_or(ROOT_UID, |metadata| metadata.uid());
     owners(&sockets, from, to).any(|owner| owner != our_uid && owner != ROOT_UID)

@@ -144,12 +144,14 @@ impl Block {
 pub struct RawBlock {
     bytes: Vec<u8>,
     transaction_count: usize,
-    /// The offsets of the first transactions; never empty.
+    /// The byte offset of each transaction that has been located so far, in block order. It always
+    /// contains that of the first transaction.
     starts: Vec<usize>,
 }
 
 impl RawBlock {
-    /// Reads only the number of transactions.
+    /// Wraps a serialized block. Only the transaction count is decoded, so an error in a
+    /// transaction shows up when that transaction is read or skipped.
     pub fn new(bytes: Vec<u8>) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(&bytes);
         reader.take(HEADER_LEN)?;

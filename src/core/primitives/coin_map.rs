@@ -42,6 +42,8 @@ impl BuildHasher for CoinHasher {
     }
 }
 
+/// Returns a random number, derived from the keys that `RandomState` gets from the operating
+/// system.
 fn random_seed() -> u64 {
     RandomState::new().hash_one(())
 }

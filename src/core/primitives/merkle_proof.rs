@@ -19,7 +19,9 @@ pub struct MerkleProof {
     pub header: BlockHeader,
     /// The number of transactions in the block, as claimed by the proof.
     pub count: u32,
+    /// The hashes of the nodes at which the traversal does not descend, in traversal order.
     hashes: Vec<[u8; 32]>,
+    /// One flag per visited node, in traversal order. A decoded proof also has the padding bits.
     bits: Vec<bool>,
 }
 
@@ -112,6 +114,7 @@ impl MerkleProof {
     }
 }
 
+/// Returns the hash of the inner node with these two children.
 fn parent(left: &[u8; 32], right: &[u8; 32]) -> [u8; 32] {
     sha256d(&[&left[..], right].concat())
 }

@@ -46,6 +46,7 @@ impl CompactTarget {
     /// # Errors
     /// Returns a [`TargetError`] if the target is negative, overflows or is zero.
     pub fn to_target(self) -> Result<Target, TargetError> {
+        // The target is mantissa × 256^(exponent − 3), because the mantissa has three bytes.
         let exponent = self.0 >> 24;
         let mantissa = self.0 & MANTISSA_MASK;
         let value = if exponent <= 3 {

@@ -32,8 +32,9 @@ impl OutPoint {
     pub const NULL: Self = Self { txid: Txid::ZERO, vout: u32::MAX };
 }
 
-/// A faster implementation than the derived one. It still covers the whole txid, because a peer can
-/// choose the outpoints of an invalid transaction freely.
+/// Hashes an outpoint for hash maps, faster than the derived implementation. It must cover the
+/// whole txid: a peer can choose the outpoints of an invalid transaction freely, and could make
+/// them collide if only a part were hashed.
 impl Hash for OutPoint {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {

@@ -122,6 +122,8 @@ fn padded_block(message: &[u8], index: usize) -> [u8; BLOCK_LEN] {
     block
 }
 
+/// Hashes one message in each lane. All lanes run until the longest message ends, so the digest of
+/// a shorter message is saved right after its last block.
 #[target_feature(enable = "avx2")]
 fn hash_lanes(messages: &[&[u8]; LANES]) -> Digests {
     let mut state = INITIAL.map(|word| splat(word));

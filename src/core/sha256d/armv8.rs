@@ -1,5 +1,8 @@
 //! SHA-256d kernel for the ARMv8 SHA-2 extension.
 //!
+//! This file wraps the CPU's instructions. The `define_scan_batches` macro builds the miner's nonce
+//! scan from these wrappers, and hashes several versions of the block header side by side.
+//!
 //! The state is two vectors, lowest word first: A B C D and E F G H. `sha256h` and `sha256h2` each
 //! take both vectors and advance one of them by four rounds.
 
@@ -14,8 +17,10 @@ use super::groups::{INTERLEAVE, define_scan_batches};
 use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 
+/// Four 32-bit words.
 type Vector = uint32x4_t;
 
+/// One vector for each of the header versions that are hashed side by side.
 type PerVersion = [Vector; INTERLEAVE];
 
 #[target_feature(enable = "neon,sha2")]
@@ -31,24 +36,29 @@ fn add(a: Vector, b: Vector) -> Vector {
     vaddq_u32(a, b)
 }
 
+/// Converts the state words A to H to the two vectors that the SHA instructions expect.
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn packed([a, b, c, d, e, f, g, h]: [u32; 8]) -> (Vector, Vector) {
     (vector([a, b, c, d]), vector([e, f, g, h]))
 }
 
+/// Converts a state from the instructions' layout to the vectors A B C D and E F G H.
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn unpacked(abcd: Vector, efgh: Vector) -> (Vector, Vector) {
     (abcd, efgh)
 }
 
+/// Computes the next four words of the message schedule from the previous sixteen, oldest first.
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn next(a: Vector, b: Vector, c: Vector, d: Vector) -> Vector {
     vsha256su1q_u32(vsha256su0q_u32(a, b), c, d)
 }
 
+/// Runs four rounds for each header version. `x` and `y` are the two vectors of each state, and
+/// `sums` holds the round constants plus the schedule words.
 #[target_feature(enable = "neon,sha2")]
 #[inline]
 fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {

@@ -1,4 +1,8 @@
 //! SHA-256d kernel for AVX2, hashing eight nonces in parallel.
+//!
+//! The `define_scan_batches` macro generates the miner's nonce scan, `scan_batches`. It refers by
+//! name to the type `V`, which holds one 32-bit word per nonce, and to the operations and constants
+//! that this file defines or imports.
 
 use std::arch::x86_64::{
     _mm256_castsi256_ps, _mm256_cmpeq_epi32, _mm256_min_epu32, _mm256_movemask_ps,

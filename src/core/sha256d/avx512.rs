@@ -1,5 +1,9 @@
 //! SHA-256d kernel for AVX-512 (F and BW), hashing 32 nonces in parallel in pairs of vectors.
 //!
+//! The `define_scan_batches` macro generates the miner's nonce scan, `scan_batches`. It refers by
+//! name to the type `V`, which holds one 32-bit word per nonce, and to the operations and constants
+//! that this file defines or imports.
+//!
 //! The two vectors of a pair are interleaved to hide instruction latency. Each rotation is one
 //! instruction (`vprord`), as is each three-operand bitwise function (`vpternlogd`).
 
@@ -58,6 +62,7 @@ vector_functions! {
     swap_bytes(x) = _mm512_shuffle_epi8(x, _mm512_set4_epi32(0x0c0d_0e0f, 0x0809_0a0b, 0x0405_0607, 0x0001_0203));
 }
 
+/// Returns the XOR of three vectors, in one instruction.
 #[target_feature(enable = "avx512f,avx512bw")]
 #[inline]
 fn xor(a: __m512i, b: __m512i, c: __m512i) -> __m512i {

@@ -34,6 +34,8 @@ pub(super) fn scan(
             write_words(&state, &mut outer);
             let mut state = INITIAL;
             compress256(&mut state, &[outer]);
+            // A block hash is a little-endian number, so its top 32 bits are the digest's last
+            // word, byte-swapped. The callback compares the full hash with the target.
             if state[7].swap_bytes() <= prepared.top {
                 on_candidate(version.number, nonce)?;
             }

@@ -1,4 +1,6 @@
 //! The list of SHA-256d kernels, CPU feature detection, and selection of the fastest kernel.
+//!
+//! A *kernel* is an implementation of the miner's nonce scan for one instruction set.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -53,6 +55,8 @@ impl CompiledKernel {
     }
 }
 
+/// Lists the kernels in this build. Those that run on every CPU must come first, because
+/// `fastest_with` skips them by position.
 fn compiled_kernels() -> Vec<CompiledKernel> {
     vec![
         CompiledKernel { name: "sha2", scan: crate_sha2::scan, is_supported: true },
@@ -84,7 +88,8 @@ impl Kernel {
         *FASTEST.get_or_init(|| Self::fastest_with(NonceScanner::unsolvable))
     }
 
-    /// Times the scanner that `unsolvable` makes for each kernel, and returns the fastest kernel.
+    /// Benchmarks the available kernels and returns the fastest. `unsolvable` must build a scanner
+    /// whose target no hash meets, so that every trial scans its whole range.
     pub(super) fn fastest_with(unsolvable: impl Fn(Self) -> NonceScanner) -> Self {
         let mut times: Vec<_> =
             Self::available().into_iter().map(|kernel| (kernel, Duration::MAX)).collect();

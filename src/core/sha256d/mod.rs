@@ -92,6 +92,7 @@ impl NonceScanner {
         Self::with_kernel(header, target, kernel).fix_version()
     }
 
+    /// Restricts the scan to the first prepared version, which is the header's own.
     fn fix_version(mut self) -> Self {
         self.prepared.version_count = 1;
         self
@@ -164,6 +165,8 @@ impl NonceScanner {
         self.kernel.scan(&self.prepared, range, &mut |version, nonce| {
             // A kernel may round up both the number of nonces and the number of versions.
             let requested_versions = &self.prepared.versions[..self.prepared.version_count];
+            // The subtraction wraps for a nonce below `range.first`, so one comparison checks both
+            // ends of the range.
             let is_requested = nonce.wrapping_sub(range.first) < count
                 && requested_versions.iter().any(|requested| requested.number == version);
             if !is_requested {

@@ -1,4 +1,8 @@
 //! Scalar SHA-256d kernel that runs on any CPU, hashing one nonce at a time.
+//!
+//! The `define_scan_batches` macro generates the miner's nonce scan, `scan_batches`. It refers by
+//! name to the type `V`, which holds one 32-bit word per nonce, and to the operations and constants
+//! that this file defines or imports.
 
 use super::NonceRange;
 use super::kernel::{OnCandidate, ScanFlow};

@@ -1,5 +1,10 @@
 //! Nonce-independent precomputation for a header, and scalar SHA-256 primitives (FIPS 180-4).
 //!
+//! A header's hash is the SHA-256 (the *outer* hash) of its SHA-256 (the *inner* hash). The miner
+//! tries each nonce with several *rolled* versions: copies of the header that differ in the version
+//! bits which BIP320 reserves for miners. A *kernel* is the code that does this for one instruction
+//! set.
+//!
 //! In the inner hash's second block, words 0 to 2 are the rest of the header, word 3 is the nonce
 //! and the remainder is padding. Rounds 0 to 2 are therefore the same for all nonces, and round 3
 //! differs only by an addition. The version lies in the first block, so headers that differ only in

@@ -1,6 +1,10 @@
 //! Double SHA-256 shared by the kernels without hardware SHA instructions (`portable`, `avx2`,
 //! `avx512`).
 //!
+//! A *kernel* is the miner's nonce scan for one instruction set. The *inner* hash is the SHA-256 of
+//! the block header, and the *outer* hash is the SHA-256 of that digest. As in FIPS 180-4, `a` to
+//! `h` are the working variables, K the round constants and W the message schedule.
+//!
 //! A kernel defines a type `V` of `LANES` words and these functions on it: `add`, `big0`, `big1`,
 //! `small0`, `small1`, `ch`, `maj`, `splat`, `swap_bytes`, `lane_indices` and `at_most` (a
 //! comparison that returns a bitmask, with lane 0 in the lowest bit). [`define_scan_batches`]

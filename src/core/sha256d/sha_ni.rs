@@ -1,5 +1,8 @@
 //! SHA-256d kernel for the x86 SHA extensions (SHA-NI).
 //!
+//! This file wraps the CPU's instructions. The `define_scan_batches` macro builds the miner's nonce
+//! scan from these wrappers, and hashes several versions of the block header side by side.
+//!
 //! The state is two vectors, lowest word first: F E B A and H G D C. `sha256rnds2` takes both and
 //! returns F E B A after two more rounds; the old F E B A then becomes the new H G D C.
 
@@ -14,8 +17,10 @@ use super::groups::{INTERLEAVE, define_scan_batches};
 use super::kernel::{OnCandidate, ScanFlow};
 use super::prepared::{HASH_BITS, HEADER_BITS, INITIAL, K, PAD, Prepared, Version};
 
+/// Four 32-bit words.
 type Vector = __m128i;
 
+/// One vector for each of the header versions that are hashed side by side.
 type PerVersion = [Vector; INTERLEAVE];
 
 #[target_feature(enable = "sha,sse4.1,ssse3")]
@@ -30,12 +35,14 @@ fn add(a: Vector, b: Vector) -> Vector {
     _mm_add_epi32(a, b)
 }
 
+/// Converts the state words A to H to the two vectors that the SHA instructions expect.
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn packed([a, b, c, d, e, f, g, h]: [u32; 8]) -> (Vector, Vector) {
     (vector([f, e, b, a]), vector([h, g, d, c]))
 }
 
+/// Converts a state from the instructions' layout to the vectors A B C D and E F G H.
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn unpacked(feba: Vector, hgdc: Vector) -> (Vector, Vector) {
@@ -45,6 +52,7 @@ fn unpacked(feba: Vector, hgdc: Vector) -> (Vector, Vector) {
     (abcd, _mm_alignr_epi8::<8>(ghcd, abef))
 }
 
+/// Computes the next four words of the message schedule from the previous sixteen, oldest first.
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn next(a: Vector, b: Vector, c: Vector, d: Vector) -> Vector {
@@ -52,6 +60,8 @@ fn next(a: Vector, b: Vector, c: Vector, d: Vector) -> Vector {
     _mm_sha256msg2_epu32(old, d)
 }
 
+/// Runs four rounds for each header version. `x` and `y` are the two vectors of each state, and
+/// `sums` holds the round constants plus the schedule words.
 #[target_feature(enable = "sha,sse4.1,ssse3")]
 #[inline]
 fn rounds(x: &mut PerVersion, y: &mut PerVersion, sums: &PerVersion) {

@@ -1,7 +1,7 @@
 //! A process-wide switch for small caches.
 //!
-//! A class runs dozens of nodes on one machine. With the usual sizes, each node would hold all
-//! transactions of a lecture in memory several times.
+//! In a classroom, dozens of nodes run on one machine. With the usual cache sizes, each of them
+//! would keep several copies of all the session's transactions in memory.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,7 +12,7 @@ pub fn shrink() {
     USE_SMALL_SIZES.store(true, Ordering::Relaxed);
 }
 
-/// Returns the size that applies to this process.
+/// Chooses a cache's size: `small` if `shrink` has been called, and `usual` otherwise.
 pub fn size(usual: usize, small: usize) -> usize {
     if USE_SMALL_SIZES.load(Ordering::Relaxed) { small } else { usual }
 }

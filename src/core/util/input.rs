@@ -51,7 +51,8 @@ pub fn secret(text: &str) -> &str {
 
 /// Like [`trim`], and also removes a pair of quotation marks.
 pub fn clean(text: &str) -> &str {
-    // A shortcut for the plain cells of a large file.
+    // Fast path for the many fields of a large file: text that starts and ends with a letter or
+    // digit has nothing to remove.
     let ends = [text.as_bytes().first(), text.as_bytes().last()];
     if ends.into_iter().flatten().all(u8::is_ascii_alphanumeric) {
         return text;
@@ -75,6 +76,7 @@ pub fn address(text: &str) -> String {
     // BIP21: a URI with a required parameter that the reader does not implement is invalid.
     // BIP321: keys ignore case.
     let query = query.to_ascii_lowercase();
+    // Return such a URI whole, so that the caller fails to parse it as an address.
     if query.split('&').any(|pair| pair.starts_with("req-")) {
         return text;
     }
@@ -108,7 +110,8 @@ pub fn expand_home(path: &Path, base: &Path) -> PathBuf {
 /// # Errors
 /// The file is unreadable, too large or not text. The error does not include the path.
 pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
-    // A browser has no files. This keeps the tables of encoding_rs out of the playground.
+    // The WebAssembly build runs in a browser, which has no files. Returning early lets the
+    // compiler leave the large tables of encoding_rs out of that build.
     if cfg!(target_family = "wasm") {
         return Err(io::Error::other("a browser cannot open files"));
     }

@@ -19,11 +19,12 @@ impl ProgressLog {
         Self { last_logged: Instant::now() }
     }
 
-    /// Logs the share of `total` that is done, if a line is due. It is a warning, because terminals
-    /// and offline commands show no lower level.
+    /// Logs which percentage of `total` is `done`, if a line is due. `work` names the task. The
+    /// line is logged as a warning, because terminals and offline commands hide lower levels.
     pub fn log(&mut self, work: &str, done: u64, total: u64) {
         if self.last_logged.elapsed() >= INTERVAL {
             self.last_logged = Instant::now();
+            // The work is still running, so never show 100 %.
             let percent = (done.saturating_mul(100) / total.max(1)).min(99);
             tracing::warn!(target: TARGET, "{work}: {percent} % done");
         }

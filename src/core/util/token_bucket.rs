@@ -12,6 +12,7 @@ pub struct TokenBucket {
     /// Available tokens multiplied by the period in milliseconds, so that each millisecond adds
     /// exactly `capacity`. Negative when the bucket is in debt.
     balance: i64,
+    /// The time of the latest refill, on the caller's clock.
     refilled_at: Duration,
 }
 
@@ -57,9 +58,11 @@ impl TokenBucket {
 
     /// Takes one token, and returns how long it takes to pay off the resulting debt.
     pub fn reserve(&mut self, now: Duration) -> Duration {
+        // Called only to refill the bucket.
         self.available(now);
         self.charge(1);
         let debt = self.balance.min(0).unsigned_abs();
+        // Each millisecond adds `capacity` to the balance.
         Duration::from_millis(debt.div_ceil(self.capacity.max(1)))
     }
 

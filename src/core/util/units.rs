@@ -71,6 +71,7 @@ pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
     let trimmed = text.trim();
     let per_second = trimmed.strip_suffix("/s").or(trimmed.strip_suffix("ps"));
     let bits = match per_second {
+        // The size units serve for bits too: `parse_quantity` ignores case, so `10Mb` is 10^7.
         Some(bits) if bits.ends_with('b') => parse_quantity(bits, &SIZE_UNITS),
         Some(bytes) if bytes.ends_with('B') => {
             parse_quantity(bytes, &SIZE_UNITS).map(|size| 8.0 * size)

@@ -1,5 +1,10 @@
 //! Randomised batch verification of signatures that come with hints.
 //!
+//! Notation: G is the generator, Q the public key, (r, s) the signature and R its nonce point. The
+//! scalars are u₁ = digest / s and u₂ = r / s. A *claim* holds these values for one signature, but
+//! only the x coordinates of Q and R. A *hint* is the untrusted value y(R) + y(Q), modulo the
+//! field's prime p.
+//!
 //! A hint yields the points Q and R. A signature is then valid if u₁·G + u₂·Q − R is infinity, and
 //! one random linear combination tests this for all signatures at once.
 
@@ -43,7 +48,8 @@ impl Terms {
         self.scalars.push(scalar);
     }
 
-    /// Adds a term with a 256-bit scalar as two terms with 128-bit scalars.
+    /// Adds a term with a 256-bit scalar as two terms with 128-bit scalars (the GLV decomposition).
+    /// Returns `None` if the scalar cannot be split.
     fn push_split(&mut self, point: Affine, scalar: &Scalar) -> Option<()> {
         let halves = scalar::split(scalar)?;
         for (point, half) in [point, point.endomorphism()].into_iter().zip(halves) {

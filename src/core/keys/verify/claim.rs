@@ -1,4 +1,8 @@
 //! The values of a signature check that both fast paths need, parsed and within range.
+//!
+//! The fast paths are ECDSA verification with hints (`batch`) and without (`lockstep`). G is the
+//! generator, Q the public key, (r, s) the signature and R its nonce point. p is the field's prime,
+//! and n the order of the group.
 
 use k256::elliptic_curve::ops::Reduce;
 use k256::{FieldBytes, Scalar};
@@ -15,10 +19,13 @@ pub(super) struct Claim {
     pub(super) index: usize,
     /// x(Q). It has not been checked that the curve has a point with this x coordinate.
     pub(super) key_x: Element,
+    /// Whether y(Q) is odd, according to the prefix of the compressed key.
     key_is_odd: bool,
     /// r as a field element. The rare valid signature with x(R) = r + n is left to k256.
     pub(super) nonce_x: Element,
+    /// The factor of G: digest / s modulo n.
     pub(super) u1: Scalar,
+    /// The factor of Q: r / s modulo n.
     pub(super) u2: Scalar,
 }
 

@@ -1,7 +1,8 @@
 //! Arithmetic modulo secp256k1's prime p = 2^256 − 2^32 − 977, on four 64-bit limbs.
 //!
-//! Every 256-bit value is a valid operand, so there are no magnitudes to track. Nothing here runs
-//! in constant time: it must never see a secret key.
+//! Every 256-bit value is a valid operand, so unlike in libsecp256k1, callers need not track how
+//! far a value is from being reduced. Nothing here runs in constant time: it must never see a
+//! secret key.
 //!
 //! Release builds check overflow and do not inline across codegen units, hence the carrying and
 //! wrapping operations and the `inline` attributes.
@@ -58,6 +59,7 @@ impl Element {
         self.reduced()[0] & 1 == 1
     }
 
+    /// Divides by 2 modulo p.
     #[inline(always)]
     pub(super) fn half(self) -> Self {
         // Adding p makes an odd value even.

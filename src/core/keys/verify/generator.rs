@@ -1,4 +1,8 @@
 //! Multiples of the generator from a table, without doublings.
+//!
+//! G is secp256k1's generator. A scalar k is written in signed base-256 digits, and k · G is the
+//! sum of one precomputed point per digit. Signature verification uses this, and so does BIP32 key
+//! derivation, in which the scalar is called a *tweak*.
 
 use std::sync::LazyLock;
 
@@ -97,6 +101,7 @@ fn pubkey_hash(point: Affine) -> PubkeyHash {
     hash160(&compressed)
 }
 
+/// Computes `scalar` · G with the k256 crate instead of the table. Returns `None` for infinity.
 fn multiple_by_k256(scalar: &Scalar) -> Option<Affine> {
     if *scalar == Scalar::ZERO {
         return None;

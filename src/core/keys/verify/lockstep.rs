@@ -1,5 +1,10 @@
 //! Verification without hints. The signatures pass each stage together and share its inversions.
 //!
+//! Notation: G is the generator, Q the public key, (r, s) the signature and R its nonce point. The
+//! scalars are u₁ = digest / s and u₂ = r / s. A *claim* states that R = u₁·G + u₂·Q has the x
+//! coordinate r. For each valid claim, this module returns its *hint*, y(R) + y(Q), with which the
+//! signature can later be verified in a faster batch.
+//!
 //! Decompressing a key would cost a square root, an eighth of the work. Instead u₂·Q is computed
 //! with y(Q) as an unknown. The verification equation is then solved for y(Q), and the solution is
 //! tested.
@@ -118,6 +123,8 @@ impl<'a> Sum<'a> {
         })
     }
 
+    /// Returns the two values that `prove` divides by, so that the caller can invert those of all
+    /// signatures together: one to solve for y(Q), and one for the slope of the addition.
     fn denominators(&self) -> [Element; 2] {
         [self.ratio * self.generator_part.y, self.x - self.generator_part.x]
     }

@@ -1,7 +1,13 @@
 //! Verification of many ECDSA signatures at once. `docs/reference/signatures.md` gives the design
 //! and the argument for its soundness.
 //!
-//! The two fast paths can only accept. Every signature that they do not accept goes to k256.
+//! A *hint* is untrusted data that comes with a signature and speeds up its verification. A *claim*
+//! is a signature check that has been parsed into numbers. The *batch* path verifies claims with
+//! hints in one equation. The *lock-step* path needs no hints: it takes many claims through each
+//! step together, so that they share their field inversions.
+//!
+//! These two fast paths never reject a signature. Any signature that they do not accept is verified
+//! again by the k256 crate, whose result is final.
 //!
 //! | module | contents |
 //! |---|---|
@@ -37,7 +43,8 @@ pub const HINTED_BATCH: usize = 4096;
 /// Number of unhinted signatures from which a larger batch gains little.
 pub const UNHINTED_BATCH: usize = 128;
 
-/// Smallest batch. For fewer signatures, ignoring the hints is faster than its inversions.
+/// Fewest hinted signatures for which the batch path is used. For fewer, its field inversions cost
+/// more than the hints save.
 const MIN_HINTED_BATCH: usize = 4;
 
 /// Untrusted data that speeds up the verification of one signature: y(R) + y(Q) modulo p, in
@@ -105,14 +112,18 @@ pub(crate) fn verify_groups(
     end_of_group: impl Fn(usize) -> usize,
 ) -> VerifyOutcome {
     let mut outcome = VerifyOutcome::default();
+    // After a failure, the end of the failed group. Checks before this position are skipped.
     let mut skip_until = 0;
     // Parts of equal size bound the memory and leave no small remainder.
     let part_count = (checks.len() / HINTED_BATCH).max(1);
     let part_len = checks.len().div_ceil(part_count).max(1);
     for (part_index, part) in checks.chunks_mut(part_len).enumerate() {
         let claims = Claim::parse_all(part);
+        // Once a hint has proved wrong, further batches would probably fail too.
         let use_hints = !outcome.has_wrong_hints;
-        let (mut proofs, unproven) = try_batch(&claims, part, use_hints);
+        // `verified_hints` has an entry for each check: its correct hint, once a fast path has
+        // accepted it. `untried` holds the claims that the lock-step path has yet to see.
+        let (mut verified_hints, unproven) = try_batch(&claims, part, use_hints);
         let mut untried = unproven.as_slice();
 
         for (index, check) in part.iter_mut().enumerate() {
@@ -121,8 +132,8 @@ pub(crate) fn verify_groups(
             if position < skip_until {
                 continue;
             }
-            untried = prove_next(untried, index, &mut proofs);
-            if let Some(hint) = proofs[index] {
+            untried = prove_next(untried, index, &mut verified_hints);
+            if let Some(hint) = verified_hints[index] {
                 outcome.has_wrong_hints |= !offered_hint.is_none() && offered_hint != hint;
                 check.hint = hint;
                 continue;
@@ -143,19 +154,19 @@ fn try_batch<'a>(
     checks: &[SignatureCheck],
     use_hints: bool,
 ) -> (Vec<Option<Hint>>, Vec<&'a Claim>) {
-    let mut proofs = vec![None; checks.len()];
+    let mut verified_hints = vec![None; checks.len()];
     let (equations, unhinted) = batch::decode(claims, checks);
     let is_accepted =
         use_hints && equations.len() >= MIN_HINTED_BATCH && batch::all_hold(&equations);
     if !is_accepted {
         // A failed batch does not say whether a hint or a signature is at fault. Bisecting it would
         // let a peer multiply the work.
-        return (proofs, claims.iter().collect());
+        return (verified_hints, claims.iter().collect());
     }
     for claim in equations.iter().map(batch::Equation::claim) {
-        proofs[claim.index] = Some(checks[claim.index].hint);
+        verified_hints[claim.index] = Some(checks[claim.index].hint);
     }
-    (proofs, unhinted)
+    (verified_hints, unhinted)
 }
 
 /// If the check at `index` is among the `untried` claims, runs the lock-step path on it and on the
@@ -163,7 +174,7 @@ fn try_batch<'a>(
 fn prove_next<'a, 'c>(
     untried: &'a [&'c Claim],
     index: usize,
-    proofs: &mut [Option<Hint>],
+    verified_hints: &mut [Option<Hint>],
 ) -> &'a [&'c Claim] {
     let untried = &untried[untried.partition_point(|claim| claim.index < index)..];
     if untried.first().is_none_or(|claim| claim.index > index) {
@@ -171,11 +182,12 @@ fn prove_next<'a, 'c>(
     }
     let (claims, later) = untried.split_at(untried.len().min(UNHINTED_BATCH));
     for (claim, proof) in claims.iter().zip(lockstep::prove(claims)) {
-        proofs[claim.index] = proof;
+        verified_hints[claim.index] = proof;
     }
     later
 }
 
+/// Verifies one signature with the k256 crate, ignoring its hint.
 fn k256_accepts(check: &SignatureCheck) -> bool {
     PublicKey::from_bytes(&check.key).is_ok_and(|key| verify(&key, &check.digest, &check.signature))
 }

@@ -1,4 +1,9 @@
 //! Multi-scalar multiplication by Pippenger's bucket method, for 128-bit scalars.
+//!
+//! Each scalar is cut into *windows* of a few bits, and each window is read as a signed digit.
+//! Within a window, all points whose digits have the same magnitude are summed in one *bucket*, so
+//! that only the bucket has to be multiplied by that magnitude. A *pass* handles several windows
+//! together, so that their additions share field inversions.
 
 use std::ops::RangeInclusive;
 
@@ -19,6 +24,7 @@ pub(super) fn linear_combination(points: &[Affine], scalars: &[u128]) -> Jacobia
     let cost = |width: &usize| SIGNED_BITS.div_ceil(*width) * (points.len() + (1 << width));
     let width = WINDOW_WIDTHS.min_by_key(cost).expect("the range is not empty");
     let window_starts: Vec<_> = (0..SIGNED_BITS).step_by(width).rev().collect();
+    // Adding 1 avoids a division by zero, and gives every pass at least one window.
     let windows_per_pass = POINTS_PER_PASS / (points.len() + 1) + 1;
 
     let mut total = Jacobian::INFINITY;

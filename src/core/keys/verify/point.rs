@@ -7,7 +7,8 @@ use std::hint::select_unpredictable;
 
 use super::field::{Element, invert_all};
 
-/// A cube root of unity modulo p. Multiplying x by it multiplies the point by λ.
+/// A cube root of unity modulo the field's prime p. Multiplying a point's x by it has the same
+/// effect as multiplying the point by the scalar λ, a cube root of unity modulo the group order.
 const BETA: Element = Element([
     0xc139_6c28_7195_01ee,
     0x9cf0_4975_12f5_8995,

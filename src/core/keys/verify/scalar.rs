@@ -1,4 +1,8 @@
 //! Scalars: shared inversion, the GLV decomposition and signed digits. The arithmetic is k256's.
+//!
+//! A scalar is an integer modulo n, the order of the secp256k1 group. Multiplying a point by the
+//! constant λ costs only one field multiplication. The GLV decomposition uses this to replace a
+//! 256-bit scalar by two 128-bit ones, which halves the number of point doublings.
 
 use k256::elliptic_curve::ops::Reduce;
 use k256::elliptic_curve::scalar::IsHigh;
@@ -47,6 +51,7 @@ pub(super) fn split(k: &Scalar) -> Option<[Half; 2]> {
     // Returns k · fraction / 2^384, rounded to the nearest integer.
     let rounded = |fraction| {
         let [.., below, low, high] = mul_limbs(limbs, fraction);
+        // The top two limbs are the quotient, and the bit below them decides the rounding.
         Scalar::from(join(low, high) + u128::from(below >> 63))
     };
     let k2 =
@@ -55,6 +60,8 @@ pub(super) fn split(k: &Scalar) -> Option<[Half; 2]> {
     Some([to_half(k1)?, to_half(k2)?])
 }
 
+/// Converts `k` to a sign and a magnitude, reading values above n / 2 as negative. Returns `None`
+/// if the magnitude exceeds 128 bits.
 fn to_half(k: Scalar) -> Option<Half> {
     let is_negative = k.is_high().into();
     let magnitude = if is_negative { -k } else { k };

@@ -81,6 +81,8 @@ fn add_pairs(points: &mut Vec<Affine>, lengths: &mut [usize]) {
     }
     invert_all(&mut inverses);
 
+    // Replace each pair by its sum, in place. `written` never overtakes `read`. A pair of opposite
+    // points leaves nothing, and an unpaired last term is kept for the next round.
     let mut inverses = inverses.iter();
     let mut read = 0;
     let mut written = 0;
