@@ -1,4 +1,6 @@
 //! Chain access for commands: over RPC if a node is running, otherwise by opening the database.
+//!
+//! An ephemeral node is one that `up --ephemeral` has started on temporary data.
 
 use std::io;
 use std::thread::sleep;
@@ -17,11 +19,11 @@ use super::occupant::{name_and_flag, other_node_hint};
 use super::ownership;
 use super::term::progress;
 
-/// Blocks per RPC request. With more, a response with the largest blocks could exceed the limit of the
-/// RPC server.
+/// Blocks per RPC request. With more, a response with the largest blocks could exceed the limit of
+/// the RPC server.
 const BLOCKS_PER_REQUEST: usize = 24;
-/// Block hashes per RPC request. With fewer, the round trips would dominate. With more, the responses
-/// take more memory.
+/// Block hashes per RPC request. With fewer, the round trips would dominate. With more, the
+/// responses take more memory.
 pub(crate) const HASHES_PER_REQUEST: usize = 1_000;
 /// How long to wait for the database lock, which another command or a node that is starting or
 /// stopping may hold.
@@ -50,7 +52,8 @@ pub(crate) enum IfMissing {
 }
 
 impl Backend {
-    /// Connects to the running node or, if there is none, opens the database.
+    /// Connects to the running node or, if there is none, opens the database. While another process
+    /// holds the database lock, both are retried for up to `LOCK_TIMEOUT`.
     pub(crate) fn find(context: &Context, if_missing: IfMissing) -> CliResult<Self> {
         let network = context.network();
         let start = Instant::now();
@@ -61,7 +64,8 @@ impl Backend {
                 Err(error) => return Err(CliError::failure(error)),
             }
 
-            // A command never opens the database of an ephemeral node, so wait while that node starts.
+            // A command never opens the database of an ephemeral node, so wait while that node
+            // starts.
             if context.is_ephemeral() {
                 if start.elapsed() >= LOCK_TIMEOUT
                     || !context.selected.runs_ephemeral(&context.spec)
@@ -127,6 +131,7 @@ impl Backend {
             Self::Offline(chain) => heights.map(|height| chain.hash_at(height)).collect(),
             Self::Online(client) => {
                 match client.get_each("getblockhash", heights.map(|height| json!([height]))) {
+                    // The node rejects a height above its tip, so the chain has become shorter.
                     Err(ClientError::Rpc(_)) => None,
                     response => Some(response.or_fail()?),
                 }
@@ -189,7 +194,8 @@ impl Backend {
     }
 }
 
-/// Opens the wallets without a node, which validates the saved mempool.
+/// Opens the wallets in this process, for a command that has found no running node. This can take
+/// long, because the transactions of the saved mempool are validated again.
 pub(crate) fn open_wallets(context: &Context, chain: OfflineChain) -> io::Result<OfflineWallets> {
     progress::during("Loading the saved mempool", || {
         OfflineWallets::open(chain, &context.datadir, context.settings.max_tx_fee())
@@ -214,7 +220,8 @@ pub(crate) fn missing_chain_hint(context: &Context) -> String {
     match stored {
         Some((name, chain)) => {
             format!(
-                "to use the existing '{name}' chain add --chain {chain}, or create a new one with `{up}`"
+                "to use the existing '{name}' chain add --chain {chain}, or create a new one with \
+                 `{up}`"
             )
         }
         None => format!(
@@ -229,8 +236,8 @@ pub(crate) fn running_node(context: &Context) -> CliResult<Client> {
     find_node(context, &format!("; start one with `{}`", context.command("up")))
 }
 
-/// Connects to the running node. The error says what runs instead of it or, if nothing does, ends with
-/// `advice`.
+/// Connects to the running node. The error says what runs instead of it or, if nothing does, ends
+/// with `advice`.
 pub(crate) fn find_node(context: &Context, advice: &str) -> CliResult<Client> {
     let network = context.network();
     let error = match Client::find(network.path()) {

@@ -1,4 +1,5 @@
-//! Bounds the size of `node.log`, which is the standard error of a detached node or of a lab's node.
+//! Bounds the size of `node.log`, which is the standard error of a node that runs in the
+//! background: one started with `--detach`, or by `quarry network`.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
@@ -11,7 +12,8 @@ use rustix::fs::{FileType, Stat, fstat, lstat};
 
 use super::term::stream::STDERR;
 
-/// At this size, the older half of the log is dropped. A miner on `dev` logs that half in four days.
+/// At this size, the older half of the log is dropped. A node that mines on the `dev` network takes
+/// about four days to write half of this.
 const MAX_BYTES: u64 = 10 << 20;
 
 /// The log file that the previous line went to.
@@ -20,8 +22,8 @@ struct OpenLog {
     stat: Stat,
 }
 
-/// Writes a log line to standard error. If that is one of Quarry's `log_files`, it is first shortened if
-/// necessary. Any other destination is the user's, and is left alone.
+/// Writes a log line to standard error. If that is one of Quarry's `log_files`, it is first
+/// shortened if necessary. Any other destination is the user's, and is left alone.
 pub(crate) fn write(log_files: &[PathBuf], line: &str) {
     static OPEN_LOG: Mutex<Option<OpenLog>> = Mutex::new(None);
 
@@ -36,7 +38,9 @@ pub(crate) fn write(log_files: &[PathBuf], line: &str) {
     let _ = STDERR.write(line.as_bytes());
 }
 
-/// Starts a new file if the log has been renamed or deleted since the previous line, as by logrotate.
+/// Starts a new file if the log has been renamed or deleted since the previous line, as by
+/// logrotate. `current` describes the file that is now standard error, and `open_log` remembers its
+/// path from one call to the next.
 fn reopen(log_files: &[PathBuf], current: Stat, open_log: &mut Option<OpenLog>) -> io::Result<()> {
     if let Some(path) = log_files.iter().find(|path| is_same_file(path, &current)) {
         *open_log = Some(OpenLog { path: path.clone(), stat: current });
@@ -50,7 +54,9 @@ fn reopen(log_files: &[PathBuf], current: Stat, open_log: &mut Option<OpenLog>) 
     Ok(())
 }
 
-/// Rewrites the file in place, so that open descriptors and `tail -f` keep working.
+/// Cuts `log` down to its last `max_bytes / 2` bytes, in whole lines, if it has reached `max_bytes`
+/// and is one of `log_files`. The file is rewritten in place, so that open descriptors and
+/// `tail -f` keep working.
 fn shorten(log: BorrowedFd<'_>, log_files: &[PathBuf], max_bytes: u64) -> io::Result<()> {
     let stat = fstat(log)?;
     let size = stat.st_size.unsigned_abs();

@@ -1,4 +1,7 @@
 //! The environment shared by all commands: data directory, settings and chain spec.
+//!
+//! An ephemeral node (`up --ephemeral`) has a temporary data directory. While that directory
+//! exists, commands for the node's network use it in place of the one that the user has selected.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -27,7 +30,8 @@ const DEFAULT_LOG_LEVEL: &str = "warn";
 /// The resolved global options of a command.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// The data directory in use: the selected one, or that of its ephemeral node, even a dead one.
+    /// The data directory in use. It is `selected`, unless the network has an ephemeral node. A
+    /// node that has died still counts, until `stop` or `up` has deleted its data.
     pub(crate) datadir: DataDir,
     /// The data directory that the user selected.
     pub(crate) selected: DataDir,
@@ -49,7 +53,8 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Loads the configuration file and the chain spec. `up` holds the node's flags, if the command runs one.
+    /// Loads the configuration file and the chain spec. `up` holds the node's flags, if the command
+    /// runs one.
     pub(crate) fn new(global: &GlobalArgs, up: UpArgs) -> CliResult<Self> {
         let (selected, settings) = datadir_and_settings(global, up.settings)?;
         Self::with_settings(global, selected, settings, up.ephemeral)
@@ -95,8 +100,10 @@ impl Context {
         })
     }
 
-    /// Initializes logging. `print` gets each event, with its control characters escaped. Progress is
-    /// also written to `caller`, for a user who waits for `--detach` and does not see the log.
+    /// Initializes logging. `print` gets each event, with its control characters escaped.
+    ///
+    /// `caller` is the standard error of the process that waits for `--detach`, while it waits.
+    /// Progress events are copied there, because its user does not see the log.
     pub(crate) fn log_to(
         &self,
         default_level: &str,
@@ -359,8 +366,8 @@ pub(crate) fn read_settings(global: &GlobalArgs, datadir: &DataDir) -> CliResult
 }
 
 /// Reads the valid lines of a file that has `error`. An invalid line may be meant to select another
-/// node, so this succeeds only if the selected node runs. It must also be the only running node, unless
-/// `--chain` names it.
+/// node, so this succeeds only if the selected node runs. It must also be the only running node,
+/// unless `--chain` names it.
 fn read_invalid_settings(
     error: &str,
     file: &Path,

@@ -1,4 +1,5 @@
-//! Ends a node or a lab whose directory is deleted, because no command could reach it any more.
+//! Ends a node or a lab (the process of `quarry network`) whose directory is deleted. Commands find
+//! these processes through files in that directory, so none could stop it any more.
 
 use std::fs;
 use std::io::{self, Write};
@@ -16,10 +17,11 @@ use super::error::FAILURE;
 /// The process has that file open, so no other file can get its inode number. The exit must be
 /// prompt, or a node that is started right after the deletion could download the deleted chain.
 pub(super) fn exit_when_deleted(lock: PathBuf, stop: CancellationToken) {
+    // Without the file, there is nothing to compare with later.
     let Ok(original) = fs::metadata(&lock) else {
         return;
     };
-    // The node also works without this thread.
+    // A failure to start the thread is ignored, because the node also works without it.
     let _ = thread::Builder::new().name("directory".into()).spawn(move || {
         let removal = RemovalWatch::new(&lock);
         while !stop.is_cancelled() {

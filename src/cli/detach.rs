@@ -60,8 +60,9 @@ impl fmt::Display for Daemon {
     }
 }
 
-/// Starts the second process and prints its summary. Unless this returns success, the second process
-/// has exited. If that process `may_prompt`, no spinner is shown, because it would overwrite the prompt.
+/// Starts the second process and prints its summary. Unless this returns success, the second
+/// process has exited. If that process `may_prompt`, no spinner is shown, because it would
+/// overwrite the prompt.
 pub(crate) fn launch(global: &GlobalArgs, daemon: Daemon, may_prompt: bool) -> CliResult {
     let caught = catch_stop_signals()?;
     let mut child = Command::new(env::current_exe().or_fail_to("find the quarry executable")?)
@@ -94,7 +95,8 @@ pub(crate) fn launch(global: &GlobalArgs, daemon: Daemon, may_prompt: bool) -> C
         let _ = kill_process(Pid::from_child(&child), signal);
     }
     child.wait().or_fail_to(&action)?;
-    // A shell interrupts its script only if the command ends by the signal.
+    // If a signal has ended the wait, end by that signal too. A shell interrupts its script only
+    // then. The value 0 means that no signal has arrived.
     if let Ok(signal @ 1..) = c_int::try_from(caught.load(Ordering::SeqCst)) {
         let _ = emulate_default_handler(signal);
     }
@@ -129,7 +131,8 @@ fn explain_early_exit(global: &GlobalArgs, daemon: Daemon, status: ExitStatus) -
         Daemon::Network => format!("cat {}", shell_word(&Lab::new(datadir).log_file())),
     };
     CliError::Failure(format!(
-        "the {daemon} stopped before it was ready ({status}); unless the reason is above, `{show_log}` may show it"
+        "the {daemon} stopped before it was ready ({status}); unless the reason is above, \
+         `{show_log}` may show it"
     ))
 }
 
@@ -154,6 +157,7 @@ fn read_summary(child: &mut Child, caught: &AtomicUsize) -> io::Result<String> {
 /// The caller of `--detach`, while the second process still shares its terminal.
 #[derive(Debug)]
 pub(crate) struct Caller {
+    /// The file descriptors that this process has inherited from the caller.
     inherited: Inherited,
     /// A copy of the caller's standard error.
     errors: io::Result<Arc<File>>,
@@ -198,7 +202,9 @@ impl Caller {
 /// [`Self::release`], standard error is the caller's again, so that the caller sees why.
 #[derive(Debug)]
 pub(crate) struct WaitingCaller {
+    /// The pipe from which the caller reads the summary.
     summary: File,
+    /// The caller's standard error.
     errors: Arc<File>,
     is_released: bool,
 }

@@ -21,12 +21,15 @@ use super::term::stream;
 /// own threads.
 const MAX_WORKERS: usize = 4;
 
-/// On a screen, reorgs, payments and conditions get lines of their own. A filter matches by prefix, so
-/// the last directive keeps the warnings of the modules below `diagnosis`.
+/// The default log filter on an interactive terminal. It hides the log lines of reorgs, payments
+/// and diagnosed problems, which the screen reports in its own words. A directive matches by
+/// prefix, so the last one restores the warnings of the modules below `diagnosis`.
 const SCREEN_FILTER: &str = "warn,reorg=off,quarry::wallet_service::fate=off,\
     quarry::network::diagnosis=off,quarry::network::diagnosis::=warn";
 
-/// Compose shows the logs of all replicas together, so a mined block gets only its `block connected`.
+/// The default log filter of a node in a Docker Compose network. Compose shows the logs of all
+/// nodes together, so the miner's line for a new block is hidden, and only `block connected`
+/// remains.
 const REPLICA_FILTER: &str = "info,quarry::miner::cpu::controller=warn";
 
 /// Shutdown timeout of the tokio runtime, after the work has ended.

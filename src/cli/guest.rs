@@ -1,4 +1,8 @@
 //! Decides whether a node is a guest of a paced network, and how much it may then mine.
+//!
+//! A network is paced if its miners limit their hash rate, so that blocks come at a steady
+//! interval. A guest is a node that has joined such a network with `up --join`. At full speed, it
+//! would overwhelm the other miners.
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::os::pod::is_replica;
@@ -8,19 +12,22 @@ use quarry_node::{MiningRequest, NodeSettings};
 use super::context::Context;
 use super::error::{CliResult, Context as _};
 
-/// The built-in networks are open to every miner, so they have no pace to protect.
+/// Whether a node that joins this network can become a guest. The built-in networks are open to
+/// every miner, so they have no pace to protect.
 pub(crate) fn can_have_guests(spec: &ChainSpec) -> bool {
     *spec != ChainSpec::dev() && !spec.is_regtest()
 }
 
 /// Returns whether the data directory has joined the selected network through a paced inviter.
 pub(crate) fn is_guest(context: &Context) -> CliResult<bool> {
-    // An ephemeral node has a directory of its own, but meets the same peers on the LAN.
+    // The stored data is consulted even for a node on temporary data (`--ephemeral`), because that
+    // node meets the same peers on the LAN.
     let file = context.selected.network(&context.spec).joined_file();
     if !can_have_guests(&context.spec) || is_replica() || !file.exists() {
         return Ok(false);
     }
     let joined = NodeSettings::read(&file).or_fail()?;
+    // `up --join` marks a guest by writing `no-mine` to this file.
     Ok(joined.no_mine == Some(true))
 }
 
@@ -30,7 +37,8 @@ pub(crate) fn limit(settings: &NodeSettings) -> Option<GuestMining> {
     match settings.mining_request {
         MiningRequest::None => Some(GuestMining::Off),
         MiningRequest::Plain => Some(GuestMining::Share),
-        // Such a node waits for a lab, which sets its rate and needs blocks on demand at once.
+        // A node with `--hash-rate 0` waits for `network attach` to set its rate. That command also
+        // requests blocks on demand, which a limit would slow down.
         MiningRequest::Rate if starts_paused => None,
         MiningRequest::Rate => Some(GuestMining::Rate),
         MiningRequest::Unlimited => None,

@@ -14,9 +14,11 @@ use super::error::{CliResult, Context as _};
 
 /// The handlers of SIGINT, SIGTERM and SIGHUP. SIGQUIT always ends the command at once.
 pub(crate) struct Interrupts {
+    /// Whether a signal ends the process at once, instead of being deferred.
     is_allowed: Arc<AtomicBool>,
+    /// Whether a signal has been deferred.
     is_pending: Arc<AtomicBool>,
-    /// The number of the latest deferred signal.
+    /// The number of the latest deferred signal, or 0 if there is none.
     signal: Arc<AtomicUsize>,
 }
 
@@ -47,7 +49,7 @@ impl Interrupts {
         self.is_allowed.store(false, SeqCst);
     }
 
-    /// Ends the process now if a signal was deferred, and otherwise at the next one.
+    /// Stops deferring signals. If one has been deferred, it ends the process now.
     pub(crate) fn allow(&self) {
         self.is_allowed.store(true, SeqCst);
         if let Ok(signal @ 1..) = c_int::try_from(self.signal.load(SeqCst)) {

@@ -13,8 +13,8 @@ use super::error::{CliResult, Context as _};
 /// The variable of `up --mining-address`, which clap reads only for that command.
 const VARIABLE: &str = "QUARRY_MINING_ADDRESS";
 
-/// Returns the address in the variable, or else the one with which `node` was started, or else the
-/// one in the settings file.
+/// Returns the address for block rewards: the one in `QUARRY_MINING_ADDRESS`, or else the one with
+/// which `node` was started, or else the one in the settings file. Returns `None` if none is set.
 pub(crate) fn configured(
     context: &Context,
     node: Option<&Client>,
@@ -31,7 +31,8 @@ pub(crate) fn configured(
             continue;
         }
         match Address::parse(&text, context.spec.address_version) {
-            // All networks share the settings, and an address for `dev` must not stop a test.
+            // All networks share the settings. On regtest, an address of another network is
+            // skipped, so that one meant for `dev` does not break a test.
             Err(AddressError::WrongNetwork { .. }) if context.spec.is_regtest() => {}
             parsed => return Ok(Some(parsed.or_bad(source)?.pubkey_hash())),
         }

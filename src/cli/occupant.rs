@@ -1,5 +1,8 @@
-//! What runs in a data directory, as the locks of its networks and of its lab show, and the advice
-//! that follows from it.
+//! Finds out from the lock files what runs in a data directory, and formats hints on how to reach
+//! it.
+//!
+//! A command may find no node because the user's node is on another network, or belongs to a lab:
+//! the local network of `quarry network`, whose nodes have data directories of their own.
 
 use std::path::Path;
 
@@ -42,7 +45,8 @@ pub(crate) fn other_node_hint(context: &Context) -> Option<String> {
     }
 }
 
-/// Whether a node of the lab is on the selected chain or, if the user has selected none, on any chain.
+/// Whether a node of the lab is on the selected chain or, if the user has selected none, on any
+/// chain.
 fn lab_has_selected_chain(context: &Context) -> bool {
     let is_selected = |spec: ChainSpec| context.settings.chain.is_none() || spec == context.spec;
     NODES
@@ -70,14 +74,16 @@ pub(crate) fn other_network_hint(context: &Context) -> Option<String> {
     network_hint(&context.datadir, Some(&context.network()))
 }
 
-/// Says how to address a node that runs in `datadir`, other than the node of the `excluded` network.
+/// Says how to address a node that runs in `datadir`, other than the node of the `excluded`
+/// network.
 pub(crate) fn network_hint(datadir: &DataDir, excluded: Option<&NetworkDir>) -> Option<String> {
     let network = datadir.networks().filter(|network| Some(network) != excluded).find(runs_node)?;
     let (name, chain) = name_and_flag(network.path())?;
     let is_stored = network.path().parent() == Some(datadir.path());
     let kind = if is_stored { "a" } else { "an ephemeral" };
     Some(format!(
-        "{kind} node of network '{name}' is running here, which other commands reach with --chain {chain}"
+        "{kind} node of network '{name}' is running here, which other commands reach with --chain \
+         {chain}"
     ))
 }
 

@@ -7,7 +7,8 @@ use quarry_node::{DataDir, other_owner, shell_word};
 
 use super::error::{CliError, CliResult};
 
-/// Fails if root is about to write to another user's `datadir`. Call this before anything is written.
+/// Fails if root is about to write to another user's `datadir`. Call this before anything is
+/// written.
 pub(crate) fn check(datadir: &DataDir) -> CliResult {
     if rustix::process::geteuid().is_root()
         && let Some(owner) = other_owner(datadir)
@@ -23,8 +24,8 @@ pub(crate) fn check(datadir: &DataDir) -> CliResult {
     Ok(())
 }
 
-/// Finds out who would own a new file in `datadir`. Some file systems, such as FAT and network shares,
-/// give every file the same owner.
+/// Finds out who would own a new file in `datadir`. Some file systems, such as FAT and network
+/// shares, give every file the same owner.
 fn owner_of_new_file(datadir: &DataDir) -> Option<u32> {
     let path = datadir.path().join(format!(".owner-{}", std::process::id()));
     let metadata = File::create_new(&path).ok()?.metadata();

@@ -34,6 +34,8 @@ pub(super) fn explorer_note(address: SocketAddr) -> Option<String> {
     })
 }
 
+/// Rewrites the URL `local` for the host's port `published`. If that port is unknown, returns the
+/// command that shows it. Returns `None` unless `local` has the form `http://HOST:PORT/PATH`.
 fn adapt(local: &str, published: u16, container: &str) -> Option<String> {
     let (authority, path) = local.strip_prefix("http://")?.split_once('/')?;
     let (_, port) = authority.rsplit_once(':')?;

@@ -27,7 +27,8 @@ pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
     })
 }
 
-/// Fails as [`open`] does if the wallet does not exist. Opening a large wallet takes much longer.
+/// Fails as `open` does if the wallet does not exist. An existing wallet is not opened, because
+/// that takes long if it is large.
 pub(crate) fn check_exists(context: &Context) -> CliResult {
     if context.wallet_file.exists() {
         return Ok(());
@@ -70,8 +71,9 @@ pub(crate) fn note_recovery_phrase(context: &Context) {
     }
 }
 
-/// Warns if the selected wallet is the default wallet, and RPC calls without a wallet path have so far
-/// reached another wallet. Call this before the node loads the selected wallet.
+/// Prints a note if the node is about to load the default wallet beside a single named one. RPC
+/// calls without a wallet path have so far reached that named wallet, and will fail once two are
+/// loaded. Call this before the node loads the selected wallet.
 pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
     if context.named_wallet().is_some() {
         return;
@@ -102,7 +104,8 @@ pub(crate) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
     Ok(())
 }
 
-/// Adds a hint to the error of a failed unlock, if the passphrase is empty or has white space around it.
+/// Adds a hint to the error of a failed unlock, if the passphrase is empty or has white space
+/// around it.
 pub(crate) fn with_passphrase_hint(error: CliError, passphrase: &str) -> CliError {
     let hint = match input::secret(passphrase) {
         "" => "; the given passphrase is empty",
@@ -149,8 +152,8 @@ pub(crate) enum Payout {
 }
 
 impl Payout {
-    /// Plans how [`payout`] gets its address, and fails if that is bound to fail. Changes nothing and
-    /// never waits for input.
+    /// Plans how [`payout`] gets its address, and fails if that is bound to fail. Changes nothing
+    /// and never waits for input.
     pub(crate) fn plan(context: &Context) -> CliResult<Self> {
         let wallet = match context.named_wallet() {
             Some(_) => Some(open(context)?),

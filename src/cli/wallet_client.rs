@@ -35,7 +35,7 @@ enum Service {
     InProcess(Box<OfflineWallets>),
 }
 
-/// The selected wallet.
+/// A connection to the wallet that `--wallet` selects.
 pub(crate) struct WalletClient<'a> {
     context: &'a Context,
     service: Service,
@@ -55,6 +55,7 @@ impl<'a> WalletClient<'a> {
         })
     }
 
+    /// Addresses the selected wallet in the running node that `client` calls.
     pub(crate) fn of_node(context: &'a Context, client: Client) -> Self {
         let name = context.named_wallet().unwrap_or_default();
         Self::new(context, Service::Node(Box::new(client.for_wallet(name))))
@@ -85,8 +86,9 @@ impl<'a> WalletClient<'a> {
         }
     }
 
-    /// Calls a method that changes nothing. The first call may load the wallet, which can take long.
-    /// An in-process wallet logs its progress; while a node loads the wallet, a spinner is shown.
+    /// Calls a method that changes nothing. The first call may load the wallet, which can take
+    /// long. An in-process wallet logs its progress; while a node loads the wallet, a spinner is
+    /// shown.
     pub(crate) fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> CliResult<T> {
         let result = if self.has_node() {
             progress::during("The node is loading the wallet", || self.call(method, params))
@@ -116,12 +118,13 @@ impl<'a> WalletClient<'a> {
             && self.call::<usize>("getconnectioncount", json!([])).is_ok_and(|count| count > 0)
     }
 
-    /// Returns whether no peer is connected, although the network has other nodes.
+    /// Returns whether no peer is connected, although this data directory's node has known peers
+    /// before. Other nodes may then have blocks that this one lacks.
     pub(crate) fn is_cut_off(&self) -> bool {
         !self.has_peer() && has_had_peers(self.context.network().path())
     }
 
-    /// Loads the wallet, which only the methods that change it need.
+    /// Loads the wallet with `loadwallet`. Only the methods that change the wallet need this.
     pub(crate) fn load(&self) -> CliResult {
         let context = self.context;
         if let Service::Node(client) = &self.service {
@@ -143,7 +146,11 @@ impl<'a> WalletClient<'a> {
     }
 
     /// Calls a method that sends a transaction, and unlocks the wallet for that call if necessary.
-    /// Signals stay deferred, so that the caller can report the result.
+    /// Signals are still deferred when this returns, so that the caller can report the result.
+    ///
+    /// The inner error is that of the call itself, for the caller to interpret. The outer one is
+    /// any other failure: of the unlock, by a signal, or a missing response, after which the
+    /// transaction may have been sent.
     pub(crate) fn send<T: DeserializeOwned>(
         &mut self,
         interrupts: &Interrupts,
@@ -151,7 +158,8 @@ impl<'a> WalletClient<'a> {
         params: &Value,
     ) -> CliResult<Result<T, ClientError>> {
         if !self.has_node() {
-            // `deliver` would find an invalid address only after the payment.
+            // Check the mining address now. `deliver` needs it, but runs only after the payment is
+            // made.
             mining_address::configured(self.context, None)?;
         }
 
@@ -208,8 +216,8 @@ impl<'a> WalletClient<'a> {
     /// Without a node, mines the transactions `txids` into blocks that pay the configured mining
     /// address or else `payout`, and returns the last block.
     ///
-    /// The wallet has already recorded the transactions, so a failure only adds to `warnings`. A warning
-    /// is also added if no other node can have received them.
+    /// The wallet has already recorded the transactions, so a failure only adds to `warnings`. A
+    /// warning is also added if no other node can have received them.
     pub(crate) fn deliver(
         &self,
         txids: &[Txid],
@@ -245,6 +253,7 @@ impl<'a> WalletClient<'a> {
             )),
             Ok(_) => {}
         }
+        // The error has become a warning above.
         mined.ok().flatten()
     }
 }
@@ -253,14 +262,14 @@ fn needs_unlock<T>(response: &Result<T, ClientError>) -> bool {
     matches!(response, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
 }
 
-/// Returns the address for the reward of a block that is mined without a node: the configured mining
-/// address, or else `fallback`.
+/// Returns the address for the reward of a block that is mined without a node: the configured
+/// mining address, or else `fallback`.
 fn offline_payout(
     context: &Context,
     fallback: impl FnOnce() -> CliResult<PubkeyHash>,
 ) -> CliResult<PubkeyHash> {
-    // Blocks that are mined at full speed could replace those of a paced network, once the guest's node
-    // starts.
+    // A guest has joined a network whose miners limit their hash rate. Blocks that it mined here at
+    // full speed could replace that network's blocks once its node starts.
     if guest::is_guest(context)? {
         return Err(CliError::failure(
             "no node is running, and a guest of a paced network does not mine",
@@ -280,7 +289,8 @@ pub(crate) fn failure(context: &Context, error: ClientError) -> CliError {
              start it again",
             context.command("stop")
         )),
-        // The messages name RPC parameters and Bitcoin Core's options, which the command line lacks.
+        // The messages name RPC parameters and Bitcoin Core's options, which the command line
+        // lacks.
         _ => rpc_failure(error).map_message(|text| {
             text.replace("fee_rate", "the fee rate")
                 .replace("-maxtxfee, maxfeerate", "--max-tx-fee")

@@ -1,5 +1,5 @@
-//! Removes the stray characters around each argument, such as the carriage return that a script or a
-//! CSV file from Windows leaves at the end of a line.
+//! Removes the stray characters around each argument, such as the carriage return that a script or
+//! a CSV file from Windows leaves at the end of a line.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -9,12 +9,13 @@ use quarry_core::util::input::{expand_home, trim};
 use super::network::NetworkCommand;
 use super::{Args, Command, normalise};
 
-/// The flags whose values are not trimmed here, because white space in them may be significant. The code
-/// that reads such a value knows what is stored, and trims it if that is right. The parameters of `rpc`
-/// are not trimmed either.
+/// The flags whose values are not trimmed here, because white space in them may be significant. For
+/// example, a stored wallet's name may end in a space. The code that uses such a value decides
+/// whether to trim it.
 const EXACT_FLAGS: [&str; 4] = ["--id", "--message", "--rpc-password", "--wallet"];
 
-/// Trims an argument, unless it is the path of an existing file, or a value that would become a flag.
+/// Trims an argument, unless it is the path of an existing file, or a value that would become a
+/// flag.
 fn trim_argument(argument: &str) -> String {
     let exists = |value: &str| expand_home(Path::new(value), Path::new("")).exists();
     match argument.split_once('=') {
@@ -32,7 +33,8 @@ fn trim_argument(argument: &str) -> String {
     }
 }
 
-/// Trims the arguments of `command`, apart from the values in which white space may be significant.
+/// Trims the `typed` arguments, apart from the values of `EXACT_FLAGS` and the parameters of `rpc`.
+/// `command` is the syntax of the whole program, which shows which words are the values of flags.
 pub(super) fn trimmed(typed: &[OsString], command: &clap::Command) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = Vec::new();
     for word in typed {
@@ -54,8 +56,8 @@ pub(super) fn trimmed(typed: &[OsString], command: &clap::Command) -> Vec<OsStri
     arguments
 }
 
-/// Restores the untrimmed words of `network exec`, which end the command line. The process that `exec`
-/// starts trims them itself.
+/// Undoes the trimming of the command that `network exec` runs, whose words end the command line.
+/// They are parsed and trimmed by the process that `exec` starts.
 pub(super) fn restore_exec_words(args: &mut Args, typed: &[OsString]) {
     if let Command::Network(network) = &mut args.command
         && let Some(NetworkCommand::Exec { words, .. }) = &mut network.command

@@ -1,4 +1,7 @@
 //! Command-line syntax of a class: the flags of `network`, and `network class`.
+//!
+//! A class is a local network in which each student who joins from a browser gets a node. A
+//! student's seat is the right to use that node and its coins.
 
 use std::path::PathBuf;
 
@@ -8,6 +11,7 @@ use quarry_lab::class::{MAX_SIZE, PublicUrl};
 use quarry_lab::directory::ClassName;
 use quarry_sim::model::values::NodeRef;
 
+/// The heading of these flags in the help.
 const CLASS: &str = "A class";
 
 #[derive(Debug, clap::Args)]

@@ -47,6 +47,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Shell", &["completions", "man"]),
 ];
 
+/// clap's help template without the command list. The grouped list is passed as `before-help`.
 const TEMPLATE: &str = "{about-with-newline}
 {usage-heading} {usage}
 
@@ -93,6 +94,7 @@ pub(super) fn with_fixed_usage(command: Command) -> Command {
     copy_usage(command, &mut built)
 }
 
+/// Gives `command` and its subcommands the usage lines of `built`, a built copy of `command`.
 fn copy_usage(command: Command, built: &mut Command) -> Command {
     let line = built.render_usage().ansi().to_string();
     let command = command.mut_subcommands(|subcommand| {

@@ -1,9 +1,11 @@
-//! Rejects flags that would be ignored, because they belong to a command whose subcommand runs instead.
+//! Rejects flags that would be ignored, because they belong to a command whose subcommand runs
+//! instead.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
-/// Describes the first flag that would have no effect, because a subcommand follows it.
+/// Returns an error message for the first flag that would have no effect because a subcommand
+/// follows it, such as `--nodes` in `quarry network --nodes 5 status`.
 pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<String> {
     while let Some((name, sub_matches)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
@@ -25,11 +27,13 @@ pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<St
             };
             return Some(format!("--{flag} has no effect before '{name}'; {remedy}"));
         }
+        // `network run` uses the global `--chain` only to describe nodes that it attaches to.
         if name == "run"
             && sub_matches.value_source("chain") == Some(ValueSource::CommandLine)
             && !sub_matches.contains_id("attach")
         {
-            return Some("--chain has no effect, because a scenario has its own chain; change that with --set KEY=VALUE".to_owned());
+            return Some("--chain has no effect, because a scenario has its own chain; change that \
+                with --set KEY=VALUE".to_owned());
         }
         command = subcommand;
         matches = sub_matches;

@@ -1,7 +1,8 @@
-//! A parser for `network node` alone.
+//! A parser for `network node` alone, the hidden command that runs one node of a lab (the local
+//! network that `quarry network` starts).
 //!
-//! A lab starts that command hundreds of times, and the description of all commands takes 2 MiB,
-//! which a node's idle main thread would never release.
+//! A lab may run hundreds of these processes. clap's description of all commands takes 2 MiB, which
+//! each node's idle main thread would never return to the OS.
 
 use std::ffi::OsString;
 
@@ -21,7 +22,8 @@ pub(crate) struct LabNodeArgs {
 }
 
 impl LabNodeArgs {
-    /// Returns `None` for any other command, and leaves errors and help to the full parser.
+    /// Parses `arguments`, which start with the program name. Returns `None` for another command, a
+    /// usage error or a request for help. The caller then runs the full parser, which reports it.
     pub(crate) fn read(arguments: &[OsString]) -> Option<Self> {
         if arguments.get(1..3)? != ["network", "node"] {
             return None;

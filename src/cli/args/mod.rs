@@ -78,6 +78,7 @@ impl Args {
         let mut command = suggestions::add_hidden_heal(command);
         let arguments = normalise::core_spellings(blanks::trimmed(&typed, &command));
         let arguments = normalise::without_network_up(arguments, &command);
+        // A bare `quarry` and `-h` get the short help, whereas `--help` gets the whole help.
         if arguments.len() == 1 || arguments.iter().any(|word| word == "-h") {
             command = short_help::apply(command);
         }
@@ -93,6 +94,7 @@ impl Args {
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text + "\n"));
         }
 
+        // The parsed arguments no longer show whether a value came from a flag or a variable.
         let has_wallet_flag = matches.value_source("wallet") == Some(ValueSource::CommandLine);
         let mut args =
             Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;

@@ -1,4 +1,7 @@
 //! Command-line syntax of `network`.
+//!
+//! The command runs a lab: a network of real or simulated nodes with a web dashboard. With
+//! `network attach`, the lab instead controls nodes that are already running.
 
 use std::ffi::OsString;
 use std::num::NonZeroU32;
@@ -23,6 +26,7 @@ use super::network_run::{Credentials, RunArgs};
 use super::strategy::StrategyArgs;
 use super::value_parsers::one_or_more;
 
+/// The heading in the help of the flags that shape the network.
 const NETWORK: &str = "The network";
 
 /// Arguments of `network`. Without a subcommand, it starts the nodes.
@@ -103,11 +107,14 @@ pub(crate) struct LabArgs {
 /// Arguments of `network attach`.
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("nodes", |arg| arg.help("Number of nodes to wait for before numbering them; more can join later [default: one per HOST or hash share]")),
-    mut_arg("block_time", |arg| arg.help("Mean time between blocks, such as 2s, on a chain with a fixed difficulty [default: the chain's]")),
+    mut_arg("nodes", |arg| arg.help("Number of nodes to wait for before numbering them; more can \
+        join later [default: one per HOST or hash share]")),
+    mut_arg("block_time", |arg| arg.help("Mean time between blocks, such as 2s, on a chain with a \
+        fixed difficulty [default: the chain's]")),
     mut_arg("traffic", |arg| arg.help("Random payments per second between the nodes [default: 0]")),
     mut_arg("no_mine", |arg| arg.help("Pause the nodes' miners while the lab is attached")),
-    mut_arg("dashboard_listen", |arg| arg.help("Dashboard listen address; use 0.0.0.0:7660 in a container [default: 127.0.0.1:7660]")),
+    mut_arg("dashboard_listen", |arg| arg.help("Dashboard listen address; use 0.0.0.0:7660 in a \
+        container [default: 127.0.0.1:7660]")),
 )]
 pub(crate) struct AttachArgs {
     /// Where the nodes serve RPC, by default on port 7668. Each address of a name is one node
@@ -192,7 +199,8 @@ pub(crate) enum NetworkCommand {
     },
     /// Pay from one node's wallet to another's, and print the txid
     #[command(
-        after_help = "Examples:\n  quarry network pay 1 2 10\n  quarry network pay 1 3 10 --double-spend TXID --via 3"
+        after_help = "Examples:\n  quarry network pay 1 2 10\n  quarry network pay 1 3 10 \
+            --double-spend TXID --via 3"
     )]
     Pay(PayArgs),
     /// Add a node
@@ -256,12 +264,16 @@ pub(crate) enum NetworkCommand {
     Down,
     /// Run the lab and its dashboard on nodes that are already running, such as containers
     #[command(
-        after_help = "QUARRY_DASHBOARD_TOKEN sets the dashboard's token, which is otherwise random.\n\nExamples:\n  quarry network attach nodes.example --user lab --password-file lab.password\n  quarry network attach 192.0.2.7 192.0.2.8:9000 --user lab"
+        after_help = "QUARRY_DASHBOARD_TOKEN sets the dashboard's token, which is otherwise \
+            random.\n\nExamples:\n  quarry network attach nodes.example --user lab \
+            --password-file lab.password\n  quarry network attach 192.0.2.7 192.0.2.8:9000 --user \
+            lab"
     )]
     Attach(Box<AttachArgs>),
     /// Run a scenario on a network of its own, and write CSV files and a report
     #[command(
-        after_help = "Examples:\n  quarry network run race-attack --out race\n  quarry network run stale-rate --out stale --set latency=20ms,50ms,100ms"
+        after_help = "Examples:\n  quarry network run race-attack --out race\n  quarry network \
+            run stale-rate --out stale --set latency=20ms,50ms,100ms"
     )]
     Run(Box<RunArgs>),
     /// List the built-in scenarios, or print one to copy
@@ -343,6 +355,7 @@ fn speed_change(text: &str) -> Result<SpeedChange, String> {
 #[derive(Debug, Clone)]
 pub(crate) struct Group(pub(crate) Vec<NodeRef>);
 
+/// Parses a comma-separated list of node names, numbers and ranges, such as `1,3-5,alice`.
 fn group(text: &str) -> Result<Group, String> {
     let mut nodes = Vec::new();
     for part in text.split(',') {

@@ -1,4 +1,6 @@
-//! Command-line syntax of `network run`.
+//! Command-line syntax of `network run`, which runs a scenario (a file that describes a network and
+//! an experiment on it) without a dashboard. A sweep runs it once for each combination of several
+//! parameter values.
 
 use std::path::PathBuf;
 
@@ -69,7 +71,9 @@ pub(crate) struct RunArgs {
     pub(crate) credentials: Credentials,
 }
 
+/// Parses the `KEY=V1,V2…` of `--set` into the key and its values, with ranges expanded.
 fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {
+    // Without `=`, both parts are empty, which is rejected below.
     let (key, list) = clean(text).split_once('=').unwrap_or_default();
     let mut values = Vec::new();
     for value in list.split(',') {

@@ -1,4 +1,5 @@
-//! Normalisation that applies to the arguments and variables of every command.
+//! Cleans the arguments and environment variables of every command before clap parses them, and
+//! prints clap's errors without the control characters that such input may contain.
 
 use std::env;
 use std::ffi::OsString;
@@ -11,7 +12,8 @@ use clap::{Arg, Command, Error, ValueHint};
 use quarry_core::util::input::{clean, escape_controls, expand_home};
 use quarry_wallet::wallet_file;
 
-/// Makes `command` and its subcommands clean their variables and check their paths.
+/// Makes `command` and its subcommands clean the values of their environment variables, and check
+/// the paths that they are given.
 pub(super) fn values(command: Command) -> Command {
     command.mut_args(|arg| with_checked_path(with_clean_variable(arg))).mut_subcommands(values)
 }
@@ -22,13 +24,15 @@ fn with_clean_variable(arg: Arg) -> Arg {
     let Some(value) = arg.get_env().and_then(|name| env::var(name).ok()) else {
         return arg;
     };
-    // A file or a wallet may really have such a name.
+    // The value is kept as it is if it names an existing file, or is a valid wallet name.
     let is_name = Path::new(&value).exists()
         || (arg.get_id() == "wallet" && wallet_file(Path::new(""), &value).is_ok());
     match clean(&value) {
         "" => arg.env(None::<&'static str>),
         cleaned if cleaned == value || is_name => arg,
-        // clap offers no way to change a variable's value, but a default ranks below flags too.
+        // clap offers no way to change a variable's value, so the cleaned value becomes the
+        // default, which a flag overrides just as it would the variable. clap needs a `'static`
+        // string for that, hence the leak.
         cleaned => arg
             .env(None::<&'static str>)
             .default_value(&*cleaned.to_owned().leak())
@@ -62,8 +66,11 @@ pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-/// Returns the positions of the arguments that are neither flags nor their values. The first is the
-/// name of a subcommand. The flags of the commands below that one are not known here.
+/// Returns the positions of the arguments that are neither flags nor their values. The first of
+/// them is the name of a subcommand.
+///
+/// Only the flags of `command` and of that subcommand are looked up, so the value of a flag of a
+/// more deeply nested command counts as an operand.
 pub(super) fn operands(arguments: &[OsString], command: &Command) -> Vec<usize> {
     let mut positions: Vec<usize> = Vec::new();
     let mut words = arguments.iter().enumerate().skip(1);
@@ -96,7 +103,7 @@ fn takes_next_word(arg: &Arg, flag: &str) -> bool {
     names.contains(&flag) && arg.get_action().takes_values() && !arg.is_require_equals_set()
 }
 
-/// Reads `network up` as `network`, whose flags may then follow.
+/// Removes the `up` from `network up`, which is another spelling of `network`.
 pub(super) fn without_network_up(mut arguments: Vec<OsString>, command: &Command) -> Vec<OsString> {
     if let [first, second, ..] = operands(&arguments, command)[..]
         && arguments[first] == "network"
@@ -107,8 +114,8 @@ pub(super) fn without_network_up(mut arguments: Vec<OsString>, command: &Command
     arguments
 }
 
-/// Names the first input that is not UTF-8, which clap's error does not. The value is left out, because it
-/// may be a secret.
+/// Names the first input that is not UTF-8, which clap's error does not. The value is left out,
+/// because it may be a secret.
 fn name_of_non_utf8(arguments: &[OsString], variables: &[(OsString, OsString)]) -> Option<String> {
     for (number, word) in arguments.iter().enumerate().skip(1) {
         if word.to_str().is_none() {

@@ -1,4 +1,6 @@
-//! The arguments of `replica`.
+//! The arguments of `replica`, the entry point of each node's container in the Docker Compose
+//! network. The entrance is the Compose service that forwards the published ports to the first
+//! node.
 
 use std::path::PathBuf;
 

@@ -8,8 +8,9 @@ use quarry_wallet::FeeRate;
 
 use super::value_parsers::one_or_more;
 
-/// A fractional fee rate is parsed like an amount of coins. The rate 0.001, which is 1 sat/kvB, then has
-/// this many satoshis.
+/// Converts a parsed fee rate to sat/kvB. A fractional rate in sat/vB is read by the parser for
+/// coin amounts, which multiplies it by 10^8. The rate 0.001 sat/vB, or 1 sat/kvB, thus parses as
+/// this number.
 const PARSED_PER_SAT_KVB: u64 = 100_000;
 
 #[derive(Debug, clap::Args)]
@@ -52,9 +53,11 @@ pub(crate) struct ConsolidateArgs {
     pub(crate) fee_rate: FeeRate,
 }
 
+/// Parses a fee rate in satoshis per byte, with at most three decimals.
 fn fee_rate(text: &str) -> Result<FeeRate, String> {
     let text = input::clean(text);
-    // A whole rate may exceed any amount. The payment then reports it as too high.
+    // Whole numbers bypass the amount parser, whose limit on amounts makes no sense for a rate. An
+    // excessive rate is rejected later, when the fee is computed.
     if let Ok(whole) = text.parse::<u64>() {
         return Ok(FeeRate::per_byte(whole));
     }

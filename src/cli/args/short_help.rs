@@ -1,10 +1,13 @@
-//! `-h` of the three commands whose whole help is too long for a beginner.
+//! The short help that `-h` prints for `quarry`, `quarry up` and `quarry network`, whose whole help
+//! is too long for a beginner. Each page is a selection from the whole help.
 
 use clap::{Arg, ArgAction, Command};
 
+/// The column at which a page wraps, even on a wider terminal.
 const MAX_WIDTH: usize = 100;
 
-/// The subcommands and the flags that a page shows, in its order.
+/// The subcommands and the long flags that a page shows, in order. Each list is separated by
+/// spaces.
 struct Page {
     commands: &'static str,
     flags: &'static str,

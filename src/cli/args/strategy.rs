@@ -1,4 +1,5 @@
-//! The flags that give a node a strategy of the user's.
+//! The flags that let an external program play the mining strategy of a node in a scenario, such as
+//! selfish mining. The program is a shell command that the user supplies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use quarry_sim::program::ShellCommand;
 use quarry_sim::scenario::GivenProgram;
 use quarry_sim::scenario::strategy::Program;
 
+/// How long the program may take for one response, without `--strategy-timeout`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
@@ -22,6 +24,7 @@ pub(crate) struct StrategyArgs {
 }
 
 impl StrategyArgs {
+    /// Returns the node and the program of each `--strategy` flag. No program is started yet.
     pub(crate) fn programs(&self) -> Vec<GivenProgram> {
         let to_program = |(node, command): &(NodeRef, String)| {
             let program: Arc<dyn Program> = Arc::new(ShellCommand {

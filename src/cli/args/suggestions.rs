@@ -6,8 +6,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, Error};
 use quarry_rpc::openrpc;
 
-/// The subcommand of `network heal`. At the top level, clap would accept it as a prefix of
-/// `health`.
+/// The name of the subcommand `network heal`. If a user omits `network`, clap would take it for a
+/// prefix of `health`.
 const HEAL: &str = "heal";
 
 /// Adds a hidden top-level `heal` command, so that `quarry heal` does not run `health`.
@@ -69,6 +69,7 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
     let intended = match word.as_str() {
         "cut" | HEAL => Some(format!("network {word}")),
         "start" => Some("up".to_owned()),
+        // The tip below puts quotes around the whole text, which gives 'down', and then 'up'.
         "restart" => Some("down', and then 'up".to_owned()),
         word if is_rpc_method(word) => Some(format!("rpc {word}")),
         _ => None,

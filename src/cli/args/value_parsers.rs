@@ -8,14 +8,19 @@ use quarry_core::primitives::{Amount, Txid};
 use quarry_core::util::input::{clean, seconds};
 use quarry_node::chain_choice;
 
+/// Normalises `--chain`: a built-in network's name becomes lower case, and `~` in a path is
+/// expanded. The empty base path stands for the working directory.
 pub(super) fn chain(text: &str) -> Result<String, Infallible> {
     Ok(chain_choice(text, Path::new("")))
 }
 
+/// Parses a decimal number of coins.
 pub(super) fn amount(text: &str) -> Result<Amount, String> {
     clean(text).parse::<Amount>().map_err(|error| error.to_string())
 }
 
+/// Parses a duration such as `30s` or `10m` into seconds. The limit of a day, which the error
+/// mentions, is enforced later with the rest of the chain spec.
 pub(super) fn whole_seconds(text: &str) -> Result<u32, String> {
     let time = seconds(text)?;
     match u32::try_from(time.as_secs()) {

@@ -30,6 +30,7 @@ struct Transaction {
     vout: Vec<Output>,
 }
 
+/// A transaction input. The signature (DER) and the public key are hexadecimal.
 #[derive(Serialize)]
 struct Input {
     txid: String,
@@ -40,8 +41,9 @@ struct Input {
 
 #[derive(Serialize)]
 struct Output {
-    /// Amount in coins, not satoshis.
+    /// Amount in coins, not satoshis. It is null if the amount is out of range.
     value: Value,
+    /// `None` if the output is not P2PKH.
     pub_key_hash: Option<String>,
 }
 

@@ -5,6 +5,7 @@ use quarry_core::primitives::{BlockHash, MerkleRoot, Txid};
 use serde::Serialize;
 use serde_json::Value;
 
+/// A block in pychain's JSON format. It is converted from Quarry's own JSON form.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Block {
@@ -27,7 +28,9 @@ struct Transaction {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Input {
+    /// The transaction whose output is spent. It is empty in a coinbase input.
     ref_tx_id: String,
+    /// The index of the spent output, or -1 in a coinbase input.
     ref_out_idx: i64,
     signature: String,
     pub_key: String,
@@ -37,6 +40,7 @@ struct Input {
 #[serde(rename_all = "camelCase")]
 struct Output {
     idx: usize,
+    /// Amount in coins, not satoshis.
     value: Value,
     pub_key_hash: Option<String>,
 }

@@ -1,4 +1,7 @@
 //! The `get-balance` command.
+//!
+//! Coins are "reserved" if a transaction of the wallet spends them, but is neither confirmed nor in
+//! the mempool.
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
@@ -22,9 +25,11 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     if address.is_none() {
         wallet_access::check_exists(context)?;
     }
+    // The wallet has no totals for an address that it does not track, so the chain is queried.
     let foreign_address = address.filter(|address| !is_watched(context, address));
     let wallet = WalletClient::connect(context)?;
-    // The chain is queried first, because the download may end while the balance is read.
+    // The sync state is read before the balance. In the other order, the block download could end
+    // in between, and a partial balance would be reported as complete.
     let chain = wallet.chain()?;
     let is_partial = download::lag(&chain).is_some();
     let funds = match foreign_address {
@@ -71,7 +76,8 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
             "note: the balance will be {future_balance} once these transactions confirm{available}"
         ));
     }
-    // The blocks that are still to come may confirm the transaction that reserves the coins.
+    // While blocks are missing, the reserving transaction may be in one of them. Advising the user
+    // to abandon it would then be wrong.
     if !is_partial && let Some(remedy) = reserved_remedy(context, &funds) {
         out.note(format_args!("note: {remedy}"));
     }
@@ -87,7 +93,7 @@ fn is_watched(context: &Context, address: &Address) -> bool {
         .is_ok_and(|wallet| wallet.watches(context.spec.coin_type, &address.pubkey_hash()))
 }
 
-/// Names an address, or else the wallet.
+/// Names the holder of a balance in a message: the quoted address, or "the wallet" for `None`.
 pub(super) fn owner(address: Option<Address>) -> String {
     address.map_or("the wallet".to_owned(), |address| format!("'{address}'"))
 }

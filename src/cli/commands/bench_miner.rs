@@ -1,4 +1,5 @@
-//! The `bench-miner` command: measures the hash rate of each mining kernel.
+//! The `bench-miner` command: measures the hash rate of each mining kernel, that is, of each
+//! SHA-256 implementation (portable or SIMD) that this CPU supports.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The `chain` command.
+//! The `chain` command: prints the chain spec, or selects the data directory's default network.
 
 use itertools::Itertools;
 use quarry_core::consensus::ChainSpec;
@@ -18,10 +18,12 @@ pub(super) fn run(context: &Context, command: &ChainCommand) -> CliResult {
     }
 }
 
+/// Runs `chain use`. `name` is the name of a built-in or stored network's directory.
 fn make_default(context: &Context, name: &str) -> CliResult {
     if let Some(chain) = &context.settings.chain {
         return Err(CliError::Usage(format!(
-            "'{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml, which overrides the default network; remove that setting"
+            "'{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml, which overrides the \
+             default network; remove that setting"
         )));
     }
     let known: Vec<_> = default_network::known(context).collect();
@@ -68,8 +70,11 @@ fn show(context: &Context) -> CliResult {
     )
 }
 
-/// Writes the genesis message as a JSON string, which is also a TOML string. The `toml` crate leaves
-/// some control characters as they are, and may choose a kind of string that has no escapes.
+/// Formats `spec` as TOML that is safe to print on a terminal.
+///
+/// The genesis message may come from another node and contain control characters, some of which the
+/// `toml` crate does not escape. So the spec is formatted with an empty message, and that line is
+/// replaced by one with an escaped JSON string, which is also valid TOML.
 fn printable_toml(mut spec: ChainSpec) -> String {
     let message = json!(std::mem::take(&mut spec.genesis.message));
     let line = format!("message = {message}");

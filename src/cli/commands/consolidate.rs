@@ -15,12 +15,14 @@ use crate::cli::term::progress;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::{WalletClient, per_byte};
 
-/// What has been sent so far.
+/// The totals of the merging transactions that have been sent so far.
 #[derive(Default)]
 struct Merged {
+    /// The number of small outputs that the transactions have spent.
     inputs: usize,
     txids: Vec<Txid>,
     fee: Amount,
+    /// Whether no more outputs remain to be merged.
     is_complete: bool,
 }
 
@@ -30,7 +32,8 @@ impl Merged {
         format!("Merged {inputs} into {} for a fee of {}", self.txids.len(), self.fee)
     }
 
-    /// Describes the result. `block` has confirmed it, if this process has mined one.
+    /// Describes the result. `up_to` is the largest value that counted as small. `block` is the
+    /// last block that this process has mined to confirm the transactions, if no node is running.
     fn describe(&self, up_to: Amount, block: Option<BlockHash>) -> String {
         let summary = self.summary();
         if self.inputs == 0 {
@@ -58,20 +61,24 @@ impl Merged {
     }
 }
 
+/// Merges the small outputs and prints the totals. If an error ends the merging early, the
+/// transactions sent until then are still delivered and reported.
 pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
-    let keys = wallet_access::open(context)?;
+    let wallet_file = wallet_access::open(context)?;
     let address = context.optional_address("--address", args.address.as_deref())?;
-    wallet_access::check_owned(context, &keys, "--address", address)?;
-    keys.check_private_keys().or_fail()?;
+    wallet_access::check_owned(context, &wallet_file, "--address", address)?;
+    wallet_file.check_private_keys().or_fail()?;
 
     let mut wallet = WalletClient::connect(context)?;
     wallet.load()?;
     let mut warnings = download::wait(context, &wallet)?;
-    // This query makes the wallet's first load, which can take long, happen before signals are deferred.
+    // The first query loads the wallet, which can take long. It is made here, while Ctrl-C still
+    // ends the command at once.
     wallet.balance(address)?;
 
     let subsidy = context.spec.subsidy;
     let up_to = args.up_to.or(subsidy.checked_add(subsidy)).unwrap_or(Amount::MAX);
+    // `mergeoutputs` takes a source and a destination, where "*" stands for the whole wallet.
     let scope = address.map_or("*".to_owned(), |address| address.to_string());
     let params = json!([scope, scope, coins(up_to), per_byte(args.fee_rate)]);
     let interrupts = Interrupts::install()?;
@@ -101,7 +108,8 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
     shown
 }
 
-/// Sends merging transactions and adds each to `merged`, which is therefore also valid after an error.
+/// Sends merging transactions and adds each to `merged`, which is therefore also valid after an
+/// error.
 fn merge(
     wallet: &mut WalletClient<'_>,
     interrupts: &Interrupts,

@@ -1,4 +1,7 @@
 //! Changes the default network of a data directory, for `up --join` and `chain use`.
+//!
+//! The default network is the one that commands use without `--chain`. Its chain spec is
+//! `network.toml` at the top of the data directory, and each network has a subdirectory.
 
 use std::path::Path;
 use std::{fs, io};
@@ -10,7 +13,8 @@ use quarry_node::DataDir;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
-/// The copy of a chain spec in its network's directory.
+/// The file in a network's own directory that keeps its chain spec once it is no longer the
+/// default.
 const SPEC_FILE: &str = "network.toml";
 
 fn built_in() -> [ChainSpec; 2] {
@@ -30,19 +34,22 @@ pub(super) fn local_name(context: &Context, spec: &ChainSpec) -> String {
     network.path().file_name().unwrap_or_default().display().to_string()
 }
 
-/// The chain spec to which a network's directory belongs, if it can be read.
+/// Reads the chain spec of the directory `network` from its database or else from `SPEC_FILE`.
+/// Returns `None` if neither can be read.
 fn spec_in(datadir: &DataDir, network: &Path) -> Option<ChainSpec> {
     let sources = ["db", SPEC_FILE].map(|name| network.join(name));
     sources.iter().find_map(|source| datadir.chain(Some(source.to_str()?)).ok())
 }
 
-/// Makes `spec` the default instead of the selected network, and says how to return.
+/// Makes `spec` the default instead of the selected network, and prints the command that switches
+/// back.
 pub(super) fn replace(context: &Context, spec: &ChainSpec) -> CliResult {
     let datadir = &context.selected;
     let name = &spec.name;
     if built_in().iter().any(|other| other.name == *name && other != spec) {
         return Err(CliError::Failure(format!(
-            "the network is named '{name}', but differs from that built-in network; to use it anyway, copy its chain spec, and pass it with --chain FILE and another --datadir"
+            "the network is named '{name}', but differs from that built-in network; to use it \
+             anyway, copy its chain spec, and pass it with --chain FILE and another --datadir"
         )));
     }
     write(context, spec).or_fail_to(format!("write to {}", datadir.path().display()))?;
@@ -63,7 +70,8 @@ pub(super) fn describe(context: &Context, spec: &ChainSpec) -> String {
     format!("'{name}' is now the default network of {datadir}")
 }
 
-/// Replaces `network.toml`, and keeps a copy of the old one.
+/// Writes `spec` to the data directory's `network.toml`, and creates its network's directory. The
+/// previous default's spec is first copied to its own directory, so that `chain use` can find it.
 fn write(context: &Context, spec: &ChainSpec) -> io::Result<()> {
     let datadir = &context.selected;
     if !built_in().contains(&context.spec) {
@@ -72,7 +80,8 @@ fn write(context: &Context, spec: &ChainSpec) -> io::Result<()> {
         write_atomic(&old.path().join(SPEC_FILE), &fs::read(datadir.spec_file())?, Readers::Umask)?;
     }
 
-    // Anyone can choose any name for a network, so the directory of that name may belong to another one.
+    // Names of networks are not unique. If the directory of this name belongs to another chain, the
+    // new network gets a directory that is identified by its chain ID.
     let named = datadir.network(spec);
     let is_taken = !built_in().contains(spec)
         && named.path().exists()

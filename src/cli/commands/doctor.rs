@@ -1,4 +1,5 @@
-//! The `doctor` command.
+//! The `doctor` command: checks the data directory and the settings for whatever would keep `up`
+//! from starting a node, and prints each problem with its fix.
 
 use quarry_node::{DataDir, DoctorReport, Level, NodeSettings, PlannedStart};
 use quarry_wallet::{resolve_wallet_name, wallet_file};
@@ -47,10 +48,13 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
         });
     spinner.finish_and_clear();
 
+    // If the node that the user means may be running elsewhere (in the local network of
+    // `quarry network`, or on another chain), the report says how to reach it.
     let other_network = || network_hint(&datadir, None).filter(|_| !report.is_used);
     if let Some(hint) = lab_hint(&datadir).or_else(other_network) {
         report.facts.push(("Elsewhere", hint));
-        // A user who has named no network probably does not want to start a second one.
+        // A user who has named no network probably means the running one. Findings whose fix is to
+        // run `up` are dropped, because that would start a second network.
         if chain.is_none() {
             let up = Some(command("up"));
             report.findings.retain(|finding| finding.fix != up);
@@ -61,7 +65,8 @@ pub(super) fn run(global: &GlobalArgs, args: &DoctorArgs) -> CliResult {
     if report.is_healthy() { Ok(()) } else { Err(CliError::Reported) }
 }
 
-/// Returns the valid lines of an invalid configuration file, which may select the network.
+/// Returns the valid lines of an invalid configuration file, which may select the network. If there
+/// are none, the defaults apply; the caller reports the file's error either way.
 fn valid_settings(global: &GlobalArgs, datadir: &DataDir) -> NodeSettings {
     let file = global.config.clone().unwrap_or_else(|| datadir.settings_file());
     NodeSettings::read_valid_lines(&file).unwrap_or_default()
@@ -83,6 +88,7 @@ fn plan(
     Plan::new(&context)
 }
 
+/// Formats the report for `--json`. `verify` is the `verify-chain` command to suggest next.
 fn as_json(report: &DoctorReport, verify: &str) -> Value {
     let facts: Map<_, _> = report
         .facts

@@ -1,4 +1,7 @@
-//! Keeps the wallet commands from trusting a chain that is still being downloaded.
+//! Keeps the wallet commands from trusting a chain that is still being downloaded. A query adds a
+//! caveat to its result, and a payment waits for the download.
+//!
+//! A `Condition` is a problem that the node has diagnosed, such as being behind its peers.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -11,18 +14,20 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
 use crate::cli::wallet_client::WalletClient;
 
-/// How long to wait while no peer delivers. A lost peer is dialed again sooner.
+/// How long a payment waits while no peer delivers blocks. This leaves the node enough time to
+/// reconnect to a peer that it has lost.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the last few blocks, which are too few for the node to count as behind.
 const LAST_BLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Says how far the chain is behind, if it is. What the wallet shows is then partial.
+/// Says how far the chain is behind, if it is. Balances and histories are then incomplete.
 pub(super) fn lag(chain: &GetBlockchainInfo) -> Option<String> {
     Some(Condition::behind(chain.sync)?.cause)
 }
 
-/// Prints the node's conditions that are not among those `shown`, which it updates.
+/// Prints each current condition of the node that is not in `shown`, and then sets `shown` to the
+/// current ones.
 pub(super) fn note_conditions(
     context: &Context,
     chain: &GetBlockchainInfo,
@@ -34,7 +39,8 @@ pub(super) fn note_conditions(
     }
 }
 
-/// Says why what the wallet shows may differ from what the network knows, as the end of a sentence.
+/// Says why the wallet's data may differ from what the network knows, if it may. The text completes
+/// a sentence such as "this balance …".
 pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Option<String> {
     if let Some(lag) = lag(chain) {
         Some(format!("is partial, because {lag}"))
@@ -53,8 +59,8 @@ pub(super) fn caveat(wallet: &WalletClient<'_>, chain: &GetBlockchainInfo) -> Op
     }
 }
 
-/// Waits while the node is behind, because the missing blocks may spend the wallet's coins. Fails if
-/// no peer delivers them. Returns the warnings for the receipt.
+/// Waits while the node is behind, because the missing blocks may spend the wallet's coins. Fails
+/// if no peer delivers them. Returns the warnings for the receipt.
 pub(super) fn wait(context: &Context, wallet: &WalletClient<'_>) -> CliResult<Vec<String>> {
     let mut download = Download::new();
     let mut bar = None;
@@ -106,7 +112,8 @@ impl Download {
         }
     }
 
-    /// Says why a payment must wait, if it must. The text is empty if only the last few blocks are missing.
+    /// Says why a payment must wait, if it must. The text is empty if only the last few blocks are
+    /// missing.
     fn reason_to_wait(
         &mut self,
         wallet: &WalletClient<'_>,
@@ -120,7 +127,9 @@ impl Download {
         if sync.connecting {
             return Some("the node is waiting for a peer's chain".to_owned());
         }
-        // The peer that was delivering blocks may only be restarting.
+        // The node has given up on a better chain, because no peer delivers it. If blocks were
+        // arriving during this wait, their peer may only be restarting, so the wait continues. Once
+        // it has stalled, a node that still has a peer pays with a warning.
         if let Some(undelivered) = Condition::undelivered(sync)
             && self.was_syncing
             && !(is_stalled && wallet.has_peer())
@@ -134,7 +143,8 @@ impl Download {
     }
 }
 
-/// Returns the warning for a payment that is made although a peer has not delivered its better chain.
+/// Returns the warning for a payment that is made although a peer has not delivered its better
+/// chain.
 fn undelivered_warning(sync: SyncProgress) -> Option<String> {
     let cause = Condition::undelivered(sync)?.cause;
     Some(format!("{cause}; if it arrives and lacks these coins, this transaction is lost"))

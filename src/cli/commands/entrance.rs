@@ -1,4 +1,6 @@
-//! The `entrance` command: the service of the Compose file that leads to one replica.
+//! The `entrance` command: the Docker Compose service that owns the published ports, and forwards
+//! them to one replica (a container that runs a node). The ports thus stay the same when containers
+//! are replaced or scaled.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -11,7 +13,7 @@ use tokio::net::TcpListener;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::foreground::run_with_workers;
 
-/// P2P, RPC and the explorer.
+/// The ports of P2P, RPC and the explorer, each with the kind of traffic that it carries.
 const PORTS: [(u16, Traffic); 3] =
     [(7667, Traffic::Bytes), (7668, Traffic::Http), (7669, Traffic::Http)];
 
@@ -30,8 +32,8 @@ pub(super) fn run(host_file: &Path) -> CliResult {
     })
 }
 
-/// Resolves the host name in `host_file`. A replica locks that file while it runs. The name in an unlocked
-/// file is stale, and could lead to any host.
+/// Resolves the host name in `host_file`. A replica locks that file while it runs. The name in an
+/// unlocked file is stale, and could lead to any host.
 fn locate(host_file: &Path, port: u16) -> io::Result<SocketAddr> {
     let down = || io::Error::other("the node is not running");
     let file = File::open(host_file).map_err(|_| down())?;

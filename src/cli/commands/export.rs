@@ -75,6 +75,7 @@ fn is_file_to_replace(path: &Path) -> CliResult<bool> {
 /// Checks that the serialized block `raw` is a child of `parent`, and returns its hash. A running
 /// node may reorganise during an export, and the file must not mix two branches.
 fn check_parent(raw: &[u8], parent: &BlockHash) -> CliResult<BlockHash> {
+    // A block that is too short is passed on whole, so that the decoder reports it.
     let header = raw.get(..HEADER_LEN).unwrap_or(raw);
     let header = BlockHeader::from_bytes(header).or_fail_to("decode a block header")?;
     if header.prev_block == *parent {

@@ -14,14 +14,17 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::coins;
 use crate::cli::term::progress;
 
-/// This exceeds the waits of a faucet for its turn and for its peers.
+/// Timeout of the HTTP request. A faucet may queue the request and wait for its peers before it
+/// pays, and this is longer than those waits.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum length of a faucet's message in an error.
 const MAX_MESSAGE: usize = 400;
 
+/// The faucet's response.
 #[derive(Deserialize)]
 struct Paid {
     txid: Txid,
+    /// The height of the confirming block, if the faucet has mined one.
     height: Option<u32>,
 }
 
@@ -61,7 +64,8 @@ fn request(context: &Context, args: &FaucetArgs, address: &str) -> CliResult<Val
     })
 }
 
-/// Accepts the URL of an explorer, of its API, or of its faucet.
+/// Returns the URL of `POST /api/faucet`. `url` may be that of an explorer, of its API, or of its
+/// faucet, with or without the scheme.
 fn endpoint(url: &str) -> String {
     let url = input::clean(url).trim_end_matches('/');
     let root = url.trim_end_matches("/faucet").trim_end_matches("/api");
@@ -69,12 +73,14 @@ fn endpoint(url: &str) -> String {
     format!("{scheme}{root}/api/faucet")
 }
 
+/// Posts `order` to the faucet of the explorer at `url`, and returns its JSON response.
 fn post(url: &str, order: &Value) -> CliResult<Value> {
     let url = endpoint(url);
     let request = ureq::post(&url)
         .config()
         .timeout_global(Some(TIMEOUT))
-        // A proxy from the environment would hide the client, and rarely reaches a team's LAN.
+        // The environment's proxy is ignored: the faucet would see the proxy's address instead of
+        // the client's, and a proxy can rarely reach a faucet on the LAN.
         .proxy(None)
         .http_status_as_error(false)
         .build();

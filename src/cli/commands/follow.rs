@@ -1,4 +1,8 @@
-//! `wallet history --follow`.
+//! `wallet history --follow`: prints each change of the wallet's payments as it happens.
+//!
+//! The command long-polls `listpaymentchanges`, and keeps waiting while the node restarts. A cursor
+//! is the node's token for a position in the stream of changes. The cursor "now" stands for the
+//! present, and the empty one for the beginning.
 
 use std::path::Path;
 use std::thread::sleep;
@@ -18,24 +22,28 @@ use crate::cli::term::stream::STDOUT;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::{WalletClient, failure};
 
-/// The duration of one long poll in seconds. Between polls, the command checks whether its reader has left.
+/// The duration of one long poll. Between polls, the command checks whether its standard output has
+/// been closed.
 const POLL_SECONDS: u64 = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the calls to a running node may fail. With less, a slow shutdown or the restore of a snapshot
-/// would end the command. With more, a program would learn later that it gets no changes.
+/// How long the calls to a running node may fail. With less, a slow shutdown or the restore of a
+/// snapshot would end the command. With more, a program would learn later that it gets no changes.
 const MAX_FAILURE_TIME: Duration = Duration::from_secs(60);
 
 /// Why the command gets no changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Obstacle {
+    /// The node is still downloading blocks.
     Download,
+    /// No node is running. The command waits for one without a time limit.
     Stopped,
     /// The node runs, but each call since this time has failed.
     Failing(Instant),
 }
 
 impl Obstacle {
-    /// Returns the obstacle after a failed call at the time `now`, or `None` if the wait is over.
+    /// Returns the obstacle after a failed call at the time `now`. Returns `None` if the command
+    /// must give up, because a running node has been failing for `MAX_FAILURE_TIME`.
     fn after_failure(before: Option<Self>, is_running: bool, now: Instant) -> Option<Self> {
         match before {
             _ if !is_running => Some(Self::Stopped),
@@ -46,16 +54,20 @@ impl Obstacle {
     }
 }
 
-/// Prints changes until nobody reads them. It never opens the chain, which would keep a node from starting.
+/// Prints changes until standard output is closed. Unlike other wallet commands, it never opens the
+/// database itself, because its lock would keep a node from starting.
 pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
     let out = context.out;
     if out.is_json() && args.count.is_some() {
         return Err(CliError::Usage(
-            "--follow with --json prints every payment, so it takes no --count; to leave out the earlier ones, use --cursor now".to_owned(),
+            "--follow with --json prints every payment, so it takes no --count; to leave out the \
+             earlier ones, use --cursor now".to_owned(),
         ));
     }
     wallet_access::check_exists(context)?;
 
+    // Text output starts with the usual history table, and then follows from the present. JSON
+    // output has no table, and starts from the first payment.
     let mut starts_with_history = !out.is_json() && args.cursor.is_none();
     let default_cursor = if starts_with_history { "now" } else { "" };
     let mut cursor = args.cursor.clone().unwrap_or_else(|| default_cursor.to_owned());
@@ -108,11 +120,13 @@ fn check_failure(
     Ok(obstacle)
 }
 
-/// Fails if the next node would not be the one that a command waits for, because the same command
-/// line now selects another network or other wallets.
+/// Fails if it is pointless to wait for the node to return, because the same command line now
+/// selects another network or other wallets. The wallets change when an ephemeral node
+/// (`up --ephemeral`) starts or stops.
 pub(super) fn check_same_network(context: &Context) -> CliResult {
     let choice = context.settings.chain.as_deref();
-    // The spec of a database never changes. A spec that cannot be read starts no other node either.
+    // `--chain` may name a database, whose spec never changes, so it is not read again. An
+    // unreadable spec is ignored, because no node of another network can start with it.
     let is_database = choice.is_some_and(|path| Path::new(path).is_dir());
     if !is_database
         && let Ok(spec) = context.selected.chain(choice)
@@ -137,8 +151,8 @@ pub(super) fn check_same_network(context: &Context) -> CliResult {
     Ok(())
 }
 
-/// Waits for the changes after `cursor`. Connects to the node first if there is no `connection`, and returns
-/// the connection for the next poll.
+/// Waits for the changes after `cursor`. Connects to the node first if there is no `connection`,
+/// and returns the connection for the next poll.
 fn poll<'a>(
     context: &'a Context,
     connection: Option<WalletClient<'a>>,
@@ -160,7 +174,9 @@ fn is_temporary(error: &ClientError) -> bool {
     error.code().is_none_or(|code| temporary.contains(&code))
 }
 
-/// Prints the changed payments. Only the last line has the `next` cursor, so that a program can stop after any line.
+/// Prints the changed payments. In JSON, each line has a cursor from which a reader can resume.
+/// Only the last line has the `next` cursor, and the others have the `previous` one, so a reader
+/// that stops midway gets the batch again instead of missing the rest.
 fn print(context: &Context, payments: &[PaymentEntry], previous: &str, next: &str) -> CliResult {
     let is_partial = false;
     for (number, payment) in (1..).zip(payments) {

@@ -1,4 +1,4 @@
-//! The `wallet history` command.
+//! The `wallet history` command: lists the wallet's payments, and sums up its block rewards.
 
 use quarry_core::primitives::{Amount, unix_now};
 use quarry_core::util::format::{count, duration};
@@ -61,7 +61,11 @@ pub(super) fn print(
     Ok(())
 }
 
-/// Describes a payment in two lines, of which the second has its txid and its ID.
+/// Describes a payment in two lines. The second has the txid and, if there is one, the idempotency
+/// key from `send --id`.
+///
+/// `now` is in Unix seconds. `is_partial` says that the node still lacks blocks, so a payment that
+/// seems to have failed is shown as unknown.
 pub(super) fn describe(payment: &PaymentEntry, now: u64, is_partial: bool) -> String {
     let amount = payment.amount.0;
     let txid = payment.txid;

@@ -1,4 +1,8 @@
 //! The `import-blocks` command, which reads Bitcoin Core's block file format.
+//!
+//! If a node is running, each block is submitted to it over RPC. Otherwise this process opens the
+//! database, and queues the blocks for the chain writer, which validates and stores them in
+//! batches.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::{self, File};
@@ -61,6 +65,7 @@ struct InFlight {
 struct Import<'a> {
     backend: Backend,
     file: &'a Path,
+    /// The key with which Bitcoin Core has obfuscated the file.
     key: XorKey,
     spec: &'a ChainSpec,
     /// File offsets of blocks whose parent has not been seen yet, keyed by the parent's hash. The
@@ -69,6 +74,7 @@ struct Import<'a> {
     /// Blocks submitted to the chain writer and not yet processed, oldest first.
     in_flight: VecDeque<InFlight>,
     bytes_in_flight: usize,
+    /// The hashes of `in_flight`. These blocks count as known parents before they are stored.
     hashes_in_flight: HashSet<BlockHash>,
     count: Count,
 }
@@ -155,7 +161,9 @@ impl<'a> Import<'a> {
         }
     }
 
-    /// Imports `block` and then any descendants that came earlier in the file.
+    /// Imports `block`, which starts at byte `offset` of the file, and then any descendants that
+    /// came earlier in the file. If its parent is unknown, the block is set aside in
+    /// `out_of_order`.
     fn import_block(&mut self, block: PreparedBlock, offset: u64) -> CliResult {
         let mut ready = Vec::new();
         let mut next = Some((block, offset));

@@ -25,7 +25,8 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     ownership::check(&datadir)?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
-            "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"
+            "init-blockchain creates a new network, but '{chain}' is selected by --chain, \
+             QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"
         )));
     }
 
@@ -76,7 +77,8 @@ fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<
     spec.subsidy = args.subsidy.unwrap_or(spec.subsidy);
     spec.coinbase_maturity = args.maturity.map_or(spec.coinbase_maturity, u32::from);
 
-    // The supply approaches twice the subsidy of the first halving interval.
+    // The total supply approaches 2 × subsidy × halving interval, which must not exceed
+    // `MAX_MONEY`. The result is `None` if no interval is too long, as with a subsidy of 0.
     let max_interval = (MAX_MONEY / 2)
         .checked_div(spec.subsidy.units())
         .and_then(|blocks| u32::try_from(blocks).ok());
@@ -134,6 +136,8 @@ fn write(datadir: &DataDir, spec: &ChainSpec) -> CliResult {
     chain.close().or_fail()
 }
 
+/// Fails if the data directory already has a custom network or a directory called `name`, or if a
+/// node of `dev` is running in it.
 fn check_vacant(datadir: &DataDir, name: &str) -> CliResult {
     let spec = datadir.spec_file();
     let network = datadir.path().join(name);
@@ -146,7 +150,8 @@ fn check_vacant(datadir: &DataDir, name: &str) -> CliResult {
             )));
         }
     }
-    // Commands without --chain use `dev` so far, and would lose its node.
+    // Commands without `--chain` select `dev` until the new network becomes the default. After
+    // that, they would no longer reach a running `dev` node.
     let stop = datadir_command(datadir, "stop");
     occupant::require_stopped(&datadir.network(&ChainSpec::dev()), &stop)
 }

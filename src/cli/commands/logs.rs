@@ -15,7 +15,8 @@ use crate::cli::occupant::note_hint;
 use crate::cli::term::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const UNUSED_LOG_WARNING: &str = "the running node has written nothing to this log; it runs without --detach, or its --log-level hides everything";
+const UNUSED_LOG_WARNING: &str = "the running node has written nothing to this log; it runs \
+    without --detach, or its --log-level hides everything";
 
 /// Prints the last `tail` lines, or all. With `follow`, it continues until the node has stopped.
 pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> CliResult {
@@ -28,11 +29,13 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     let lab_log = context.datadir.lab_log_file();
     let Some(path) = [&node_log, &lab_log].into_iter().find(|path| path.exists()) else {
         return Err(CliError::Failure(format!(
-            "there is no log at {}; only a node that is started with --detach writes one, and a rotated log returns with its next line",
+            "there is no log at {}; only a node that is started with --detach writes one, and a \
+             rotated log returns with its next line",
             node_log.display()
         )));
     };
-    // A node writes its cookie once, when it starts.
+    // A node writes its RPC cookie once, when it starts. A log that is older than the cookie was
+    // therefore written by an earlier node.
     let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
     let mut predates_node = is_running() && modified(path) < modified(&network.cookie_file());
 
@@ -56,7 +59,8 @@ pub(super) fn run(context: &Context, follow: bool, mut tail: Option<usize>) -> C
     }
 }
 
-/// A log whose older half the node may drop at any time, and which may be rotated.
+/// A reader of the log file. It copes with rotation, and with the node dropping the older half of
+/// the file in place when it grows too large.
 struct Log {
     file: File,
     /// The last line that was read.
@@ -70,7 +74,8 @@ impl Log {
         Self { file, last_line: String::new(), offset: 0 }
     }
 
-    /// Returns the new lines. After a rotation, they are the old file's last and the new file's first.
+    /// Returns the new lines. After a rotation, they are the old file's last and the new file's
+    /// first.
     fn follow(&mut self, path: &Path) -> io::Result<String> {
         let current = File::open(path);
         let mut text = self.new_lines()?;
@@ -98,7 +103,8 @@ impl Log {
         self.offset += bytes.len() as u64;
 
         let text = String::from_utf8_lossy(&bytes);
-        // A shortened log starts with lines that have been read already.
+        // A shortened log starts with lines that have been read already, so reading continues after
+        // `last_line`. On the first call that line is empty, and nothing is skipped.
         let unread = match text.split_once(&self.last_line) {
             Some((_, rest)) if is_restarted => rest,
             _ => &text,

@@ -1,8 +1,10 @@
 //! The `mine` command: mines blocks on demand. It is fast only at low difficulty.
 //!
 //! A running node mines the blocks, or else this process does. They include the mempool's
-//! transactions and the wallets' pending payments. A guest of a paced network mines only through its
-//! running node, which keeps the guest's rate.
+//! transactions and the wallets' pending payments.
+//!
+//! A guest is a node that has joined, by invitation, a network whose miners limit their hash rate.
+//! It mines only through its running node, which enforces the guest's limit.
 
 use std::time::{Duration, Instant};
 
@@ -69,7 +71,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     })
 }
 
-/// Fails on a guest that does not mine. On another guest, says why the blocks will be slow.
+/// Fails if this is a guest that may not mine. If the guest mines at a limited rate, prints a note
+/// that the blocks will be slow.
 fn check_guest_limit(context: &Context, backend: &Backend) -> CliResult {
     let limit = match backend {
         Backend::Online(client) => {

@@ -45,6 +45,8 @@ use crate::cli::detach::{self, Caller, Daemon};
 use crate::cli::error::CliResult;
 use crate::cli::ownership;
 
+/// Runs a parsed command. With `--detach`, this function runs in two processes: the first only
+/// launches the second, which finds the first as its `Caller` and does the work.
 pub(super) fn run(args: Args) -> CliResult {
     let Args { mut global, command } = args;
     // A typo in the settings file must not put a running node out of reach.
@@ -55,7 +57,7 @@ pub(super) fn run(args: Args) -> CliResult {
     if let Some(daemon) = daemon_of(&command) {
         caller = Caller::find();
         if caller.is_none() {
-            // A lab that starts its own nodes needs no passphrase or password.
+            // A plain `network` starts its own nodes, so it prompts for no passphrase or password.
             let may_prompt =
                 !matches!(command, Command::Network(NetworkArgs { command: None, .. }));
             return detach::launch(&global, daemon, may_prompt);
@@ -88,6 +90,7 @@ pub(super) fn run(args: Args) -> CliResult {
     })
 }
 
+/// Runs `network node`: one node of the local network that `quarry network` supervises.
 pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
     if args.small_caches {
         quarry_core::util::caches::shrink();
@@ -95,15 +98,16 @@ pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
     with_advice(Context::new(&args.global, args.up)?, up::run_as_child)
 }
 
-/// Runs a command, and adds to its error the commands that can help.
+/// Runs a command. In its error, the suggested commands get the user's flags, such as `--datadir`.
 fn with_advice(context: Context, run: impl FnOnce(Context) -> CliResult) -> CliResult {
     let program = context.command("");
     let with_wallet = context.wallet_command("");
     run(context).map_err(|error| error.with_advice(&program, &with_wallet))
 }
 
-/// Whether a command writes to the data directory itself. The others check its owner only when they
-/// open the database or add an address, so that root can use a running node.
+/// Whether a command writes to the data directory even if a node is running. Root may not run these
+/// on another user's directory. The other commands check the owner only when they open the database
+/// or add an address, so that root can use a running node.
 const fn always_writes(command: &Command) -> bool {
     matches!(
         command,
@@ -143,7 +147,9 @@ fn daemon_of(command: &Command) -> Option<Daemon> {
     }
 }
 
-/// Runs a command that would use the network's ephemeral node, and reports it if that node has died.
+/// Runs a command, but fails if the network's ephemeral node (`up --ephemeral`) has died. A script
+/// would otherwise continue on the stored chain and wallets. Commands that clean up, show the log
+/// or call a remote node are exempt.
 fn run_unless_ephemeral_died(context: &Context, command: &Command) -> CliResult {
     match command {
         Command::Stop | Command::Down | Command::Logs { .. } => return dispatch(context, command),
@@ -158,6 +164,7 @@ fn run_unless_ephemeral_died(context: &Context, command: &Command) -> CliResult 
     })
 }
 
+/// Starts logging and runs a command that `run` has not handled itself.
 fn dispatch(context: &Context, command: &Command) -> CliResult {
     context.start_logs()?;
     match command {

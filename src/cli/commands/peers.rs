@@ -1,4 +1,5 @@
-//! The `peers` command.
+//! The `peers` command: lists, adds, disconnects and bans the peers of the running node, through
+//! Bitcoin Core's RPC methods.
 
 use itertools::Itertools;
 use quarry_core::primitives::unix_now;
@@ -21,7 +22,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         return list(context, &client);
     };
     let addnode = |address: &str, action: &str| call(&client, "addnode", json!([address, action]));
-    let done = match command {
+    let message = match command {
         PeersCommand::Add { address } => {
             addnode(address, "add")?;
             format!("added {address} as a manual peer")
@@ -62,7 +63,7 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
         PeersCommand::ListAdded => return list_added(context, &client),
         PeersCommand::ListBanned => return list_banned(context, &client),
     };
-    context.out.show(|| json!({ "done": done }), || done.clone())
+    context.out.show(|| json!({ "done": message }), || message.clone())
 }
 
 /// Calls an RPC method. Strips the "Error: " prefix that some of Bitcoin Core's messages have,
@@ -81,6 +82,8 @@ fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
 fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
     let peers = call(client, "getpeerinfo", json!([]))?;
     let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
+    // The table shows a peer ID as an ellipsis and its last characters. The user may type those
+    // with "…", with dots, or bare.
     let short_id = format!("…{}", peer.trim_start_matches(['…', '.']));
     let matching = peers.iter().filter(|entry| format::peer_id(&entry.peerid) == short_id);
     if let Ok(only) = matching.exactly_one() {

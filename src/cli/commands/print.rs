@@ -21,6 +21,7 @@ pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
         Some(None) => print_blocks(&backend, out, |block| block)?,
         // `--full y`
         Some(Some(true)) => print_blocks(&backend, out, pychain::Block::from)?,
+        // No flag, or `--full n`
         None | Some(Some(false)) if context.out.is_json() => {
             let mut array = JsonArray::begin(out)?;
             print_hashes(&backend, |hash| Ok(array.push(&hash)?))?;
@@ -34,6 +35,8 @@ pub(super) fn run(context: &Context, args: &PrintArgs) -> CliResult {
     backend.close()
 }
 
+/// Passes the block hashes to `print`, from the tip down. They are fetched by height, so this fails
+/// at the end if a reorg has replaced the tip meanwhile.
 fn print_hashes(backend: &Backend, mut print: impl FnMut(String) -> CliResult) -> CliResult {
     let (height, tip) = backend.tip()?;
     print(tip.to_string())?;

@@ -11,7 +11,8 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
 
-/// Rebuilds the database from its stored blocks. Fails if a node is running.
+/// Rebuilds the database from its stored blocks. Fails if a node is running. With `salvage`, it
+/// also recovers what is readable of a database that no longer opens.
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
     let network = context.network();
     context.require_stopped()?;
@@ -33,7 +34,10 @@ pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
 }
 
 fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
-    let json = || json!({ "reindexed": rebuilt.reindexed.as_ref().map(as_json), "kept": rebuilt.old_database });
+    let json = || {
+        let reindexed = rebuilt.reindexed.as_ref().map(as_json);
+        json!({ "reindexed": reindexed, "kept": rebuilt.old_database })
+    };
     let text = || {
         let mut lines = match &rebuilt.reindexed {
             Some(reindexed) => describe(context, reindexed),
@@ -99,6 +103,7 @@ fn describe(context: &Context, reindexed: &Reindexed) -> Vec<String> {
     lines
 }
 
+/// Converts the error of a reindex, and appends the state of the database and the remedy.
 fn explain(context: &Context, error: RebuildError, salvage: bool) -> CliError {
     let network = context.network();
     let again = context.command(if salvage { "reindex --salvage" } else { "reindex" });
@@ -117,7 +122,8 @@ fn explain(context: &Context, error: RebuildError, salvage: bool) -> CliError {
         // A partial new database exists, and the next run resumes from it.
         RebuildError::Target(_) | RebuildError::Io { .. } if network.has_unfinished_reindex() => {
             format!(
-                "the old database is unchanged, but the chain is unusable until the reindex finishes; to resume it, run\n  {again}"
+                "the old database is unchanged, but the chain is unusable until the reindex \
+                 finishes; to resume it, run\n  {again}"
             )
         }
         RebuildError::InUse { .. }

@@ -1,4 +1,7 @@
 //! The `reset` command: deletes the selected network's chain.
+//!
+//! A payment ID is the idempotency key of `send --id`. The wallets keep these by default, so that a
+//! repeated order does not pay twice.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -15,6 +18,8 @@ const IDS_KEPT: &str = "The wallets keep their keys and their payment IDs, but a
 const IDS_FORGOTTEN: &str = "The wallets keep their keys, but forget their payments on this chain. \
                              A repeated order pays again, even if its first payment returns.";
 
+/// Deletes the chain, after a prompt unless `is_confirmed` (`--yes`). With `forget_ids`, it also
+/// deletes the wallets' payments on this chain and their IDs.
 pub(super) fn run(context: &Context, is_confirmed: bool, forget_ids: bool) -> CliResult {
     context.require_stopped()?;
     note_hint(context);
@@ -43,6 +48,7 @@ pub(super) fn run(context: &Context, is_confirmed: bool, forget_ids: bool) -> Cl
     )
 }
 
+/// Asks the user whether to delete `chain`, and fails unless the response is yes.
 fn confirm(chain: &str, consequences: &str) -> CliResult {
     if !io::stdin().is_terminal() {
         return Err(CliError::Usage(format!(

@@ -48,6 +48,7 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
         None => client,
     };
 
+    // For `stop`, the process that holds the database lock must be known before the call.
     let holder = context.network().lock_holder_pid();
     let result = progress::during("Waiting for the response", || client.call(&args.method, params))
         .map_err(|error| match error {

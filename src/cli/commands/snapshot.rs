@@ -1,4 +1,5 @@
-//! The `snapshot` command. A running node saves and restores through its RPC.
+//! The `snapshot` command: saves and restores named copies of the chain, the mempool and the
+//! wallets' transactions. A running node does that itself, over RPC; otherwise this process does.
 
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
@@ -56,6 +57,8 @@ fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
     Ok(saved)
 }
 
+/// Restores the snapshot `name`. With `clock`, its mock time is restored too. With `forget_ids`,
+/// the wallets forget the idempotency keys (`send --id`) of the payments that it lacks.
 fn restore(context: &Context, name: &str, clock: bool, forget_ids: bool) -> CliResult<Snapshot> {
     let client = match Client::find(context.network().path()) {
         Ok(client) => client,
@@ -85,7 +88,8 @@ fn restore_offline(
         let time = network.snapshots().mock_time(name).or_fail()?;
         if time != NO_MOCK_TIME {
             return Err(CliError::Failure(format!(
-                "snapshot '{name}' was saved under the mock time {time}, which only a running node can hold: start one with `{}`, and restore again",
+                "snapshot '{name}' was saved under the mock time {time}, which only a running \
+                 node can hold: start one with `{}`, and restore again",
                 context.command("up --detach")
             )));
         }

@@ -1,4 +1,4 @@
-//! The `status` command.
+//! The `status` command: shows the state of the running node or, without one, the stored chain tip.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,11 +24,14 @@ use crate::cli::error::{CliResult, Context as _};
 use crate::cli::published;
 use crate::cli::term::output::coins;
 
-/// The balance of an address can take long, as while its wallet is loaded for the first time.
+/// How long to wait for the balance of the mining address, before the status is shown without it.
+/// The query can take long, for example while the node first loads the wallet.
 const BALANCE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Above this height, the balance of the mining address is shown only if it is the wallet's. A wallet
-/// keeps totals, but for any other address the node reads every reward.
+/// Above this height, the balance of the mining address is shown only if it is the wallet's. A
+/// wallet keeps totals, but for any other address the node reads every reward.
 const MAX_SCANNED_HEIGHT: u32 = 20_000;
+/// The mock time that stands for the system clock.
+const NO_MOCK_TIME: u64 = 0;
 /// The width of the column with the rows' labels.
 const LABEL_WIDTH: usize = 12;
 
@@ -49,17 +52,22 @@ struct NodeStatus {
     pid: u32,
     rpc: SocketAddr,
     explorer: Option<SocketAddr>,
+    /// In seconds.
     uptime: u64,
     peers: usize,
     why_no_peers: Option<String>,
     invitation: Option<String>,
+    /// Whether the network is private, that is, protected by a pre-shared key.
     network_key: bool,
-    /// Whether the node was started with a list of allowed peers, as those of a lab are.
+    /// Whether the node was started with a list of allowed peers.
     #[serde(skip)]
     is_restricted: bool,
     warnings: Vec<String>,
+    /// The problems that the node has diagnosed.
     conditions: Vec<Condition>,
+    /// The number of transactions in the mempool.
     mempool: usize,
+    /// The height of the best header.
     headers: u32,
     sync: SyncProgress,
     /// The result of `getmininginfo`, exactly as the node sent it.
@@ -70,8 +78,11 @@ struct NodeStatus {
     mining_address: Option<String>,
     #[serde(serialize_with = "in_coins")]
     mining_balance: Option<Amount>,
+    /// The Unix time set by `setmocktime`, or 0 for the system clock.
     mocktime: u64,
+    /// Whether the node mines a block for each transaction that enters its mempool.
     automine: bool,
+    /// The interval in seconds at which the node mines timed blocks, if it does.
     blocktime: Option<f64>,
 }
 
@@ -106,7 +117,8 @@ fn offline_status(chain: &OfflineChain) -> Status {
     Status { node: None, height: tip.height, tip: tip.hash, tip_time: tip.header.time }
 }
 
-/// The balance of the mining address, if that is cheap. `query` calls a method with that address.
+/// Returns the balance of the mining address, or `None` if it is expensive to compute or a query
+/// fails. `query` calls the named RPC method with that address.
 fn mining_balance(height: u32, query: impl Fn(&str) -> Option<Value>) -> Option<Amount> {
     if height > MAX_SCANNED_HEIGHT && query("getaddressinfo")?["ismine"] != true {
         return None;
@@ -223,7 +235,7 @@ fn node_rows(context: &Context, node: &NodeStatus) -> Vec<Row> {
         };
         rows.push(("Rewards to", format!("{address} ({balance})")));
     }
-    if node.mocktime != 0 {
+    if node.mocktime != NO_MOCK_TIME {
         rows.push(("Mock time", node.mocktime.to_string()));
     }
     rows.push(("Mempool", format::count(node.mempool, "transaction")));

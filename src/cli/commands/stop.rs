@@ -1,4 +1,6 @@
 //! The `stop` and `down` commands, which shut the running node down.
+//!
+//! An ephemeral node (`up --ephemeral`) runs on temporary data, which it deletes when it stops.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! The `verify-chain` command.
+//!
+//! It compares three summaries of the UTXO set: the one that the database has "recorded", one of
+//! the "stored" entries, and one that is "recomputed" from the blocks.
 
 use quarry_chain::{Audit, Revalidation};
 use quarry_core::primitives::{Amount, CoinStats};
@@ -191,6 +194,7 @@ fn format_list(listed: &[String], count: u64) -> Vec<String> {
 }
 
 /// Logs progress once per whole percent, because the progress bar is shown only on a terminal.
+/// `last` is the percentage that was logged last, and `done` and `total` count blocks.
 pub(super) fn log_percent(last: &mut u64, done: u64, total: u64) {
     let percent = done.saturating_mul(100) / total.max(1);
     if percent > *last {

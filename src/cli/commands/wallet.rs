@@ -111,14 +111,17 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     let mut wallet =
         Wallet::restore(file, context.datadir.path(), &phrase, passphrase, KdfParams::DEFAULT)
             .or_fail()?;
-    wallet.schedule_wide_search(context.spec.chain_id(), 0).or_fail()?;
+    let height = 0;
+    wallet.schedule_wide_search(context.spec.chain_id(), height).or_fail()?;
 
+    // The number of used addresses, or `None` if there is no chain to scan.
     let scan = if context.network().has_chain() {
         find_used(context, &mut wallet).map(Some)
     } else {
         Ok(None)
     };
-    // A node scans for further addresses only if the wallet has at least one.
+    // A node scans for further addresses only if the wallet has at least one. So the first address
+    // is created before a failure of the scan is reported.
     if wallet.addresses(context.spec.coin_type).is_empty() {
         wallet_access::new_address(context, &mut wallet)?;
     }
@@ -134,7 +137,8 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     let addresses = wallet.addresses(context.spec.coin_type);
     let first = addresses.first().map(|owned| context.address_of(owned.hash).to_string());
     context.out.note(
-        "note: a recovery phrase holds no payment IDs; the wallet knows only those in this data directory",
+        "note: a recovery phrase holds no payment IDs; the wallet knows only those in this data \
+         directory",
     );
     context.out.show(
         || json!({ "first_address": first, "used_addresses": used_addresses }),
@@ -142,7 +146,8 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     )
 }
 
-/// `used_addresses` is `None` if there was no chain to scan.
+/// Formats the result of `restore-wallet`. `used_addresses` is `None` if there was no chain to
+/// scan.
 fn describe_restore(used_addresses: Option<usize>, first_address: &str) -> String {
     let summary = match used_addresses {
         None => "Wallet restored. There is no local chain yet: the node will find used \

@@ -114,8 +114,8 @@ impl Terminal {
             pipe::register(signal, sender.try_clone()?)
         };
         catch(SIGCONT, CONTINUE)?;
-        // The session leader's process group has no shell that could continue it, as under `ssh -t`.
-        // The OS discards SIGTSTP there, unless it is caught.
+        // The session leader's process group has no shell that could continue it, as under
+        // `ssh -t`. The OS discards SIGTSTP there, unless it is caught.
         if !is_ignored(SIGTSTP) && getsid(None)? != getpgrp() {
             catch(SIGTSTP, SUSPEND)?;
         }
@@ -132,9 +132,10 @@ impl Terminal {
             sources.push(PollFd::new(&input, PollFlags::IN));
             timeout = None;
         }
+        // `Ok(0)` is the timeout. Anything else means a key, a signal or an interrupted call.
         if poll(&mut sources, timeout.as_ref()) != Ok(0) {
             sleep(READ_DELAY);
-            // The caller finds the signal in `last_signal`.
+            // This only drains the wake-up bytes. The caller finds the signal in `last_signal`.
             let _ = signals.read(&mut [0; 64]);
         }
     }
@@ -175,6 +176,8 @@ impl Terminal {
         self.screen.without_status(suspend);
     }
 
+    /// The loop of the keyboard thread. It runs until the `Keyboard` is dropped or the terminal is
+    /// lost.
     fn read_keys(&self, signals: &UnixStream, stop: &CancellationToken, on_letter: impl Fn(char)) {
         while !lock(&self.mode).has_ended {
             self.wait(signals);
@@ -209,6 +212,7 @@ impl Terminal {
 struct Mode {
     /// The mode before the first change.
     usual: Option<Termios>,
+    /// Whether line editing and echo are off, so that single keys can be read.
     reads_keys: bool,
     /// Whether the [`Keyboard`] has been dropped.
     has_ended: bool,

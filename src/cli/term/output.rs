@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::stream::{STDERR, STDOUT, Stream};
 use crate::cli::error::{CliError, CliResult};
 
-/// The output mode of a command.
+/// Prints the results, notes and errors of a command, as text or as JSON.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
     json: bool,
@@ -86,8 +86,8 @@ impl Output {
         }
     }
 
-    /// Prints a warning to standard error. Unlike a note, it is also printed with `--json`, because it may
-    /// concern the result.
+    /// Prints a warning to standard error. Unlike a note, it is also printed with `--json`, because
+    /// it may concern the result.
     pub(crate) fn warn(self, text: &str) {
         self.report(serde_json::json!({ "warning": text }), &format!("warning: {text}"));
     }

@@ -69,8 +69,8 @@ impl PassphraseSource {
         Ok(self.read()?.filter(is_set))
     }
 
-    /// Reads the file or else the variable. A stray line ending is passed on to the wallet, because older
-    /// releases encrypted with it.
+    /// Reads the file or else the variable. A stray line ending is not removed here: older releases
+    /// included it in the passphrase, so the wallet needs it to open the files that they encrypted.
     fn read(&self) -> CliResult<Option<Secret>> {
         let Some(path) = &self.file else {
             return variable(VARIABLE);
@@ -88,7 +88,8 @@ impl PassphraseSource {
         }
         if !io::stdin().is_terminal() {
             return Err(CliError::Failure(format!(
-                "the wallet is encrypted: provide its passphrase with --passphrase-file FILE or {VARIABLE}"
+                "the wallet is encrypted: provide its passphrase with --passphrase-file FILE or \
+                 {VARIABLE}"
             )));
         }
         prompt_secret("Passphrase: ")
@@ -156,7 +157,8 @@ pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
     }
     if !io::stdin().is_terminal() {
         return Err(CliError::Failure(format!(
-            "cannot prompt for the password of '{user}' without a terminal: provide it with --password-file FILE or {PASSWORD_VARIABLE}"
+            "cannot prompt for the password of '{user}' without a terminal: provide it with \
+             --password-file FILE or {PASSWORD_VARIABLE}"
         )));
     }
     prompt_secret(&format!("Password for {user}: "))
@@ -186,8 +188,8 @@ fn prompt_secret(prompt: &str) -> CliResult<Secret> {
     }
 }
 
-/// A terminal whose reads fail with [`INTERRUPTED`] at Ctrl-C. rpassword would let that key terminate the
-/// process before the terminal mode is restored.
+/// A terminal whose reads fail with [`INTERRUPTED`] at Ctrl-C. rpassword would let that key
+/// terminate the process before the terminal mode is restored.
 struct InterruptibleTerminal(fs::File);
 
 impl Read for InterruptibleTerminal {

@@ -15,7 +15,8 @@ use zeroize::Zeroizing;
 
 /// The controlling terminal, which prompts use even if the standard streams are redirected.
 pub(super) const TERMINAL: &str = "/dev/tty";
-/// The error kind that stands for Ctrl-C at a prompt. It is not `Interrupted`, after which readers retry.
+/// The error kind that stands for Ctrl-C at a prompt. It is not `Interrupted`, after which readers
+/// retry.
 pub(super) const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 /// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
 /// bytes.
@@ -34,6 +35,7 @@ const DELETE: u8 = 0x7f;
 /// The terminal, without echo and line editing until this is dropped.
 struct Hidden {
     terminal: File,
+    /// The terminal's original mode, which is restored on drop.
     usual: Termios,
 }
 
@@ -77,6 +79,7 @@ pub(super) fn read(prompt: &str) -> io::Result<Zeroizing<String>> {
     let mut typed = Zeroizing::new(Vec::with_capacity(limit));
     // The number of words when more were last requested.
     let mut asked_at = None;
+    // Whether the last byte has ended a line.
     let mut is_entered = false;
     loop {
         match hidden.next_byte()? {
@@ -127,8 +130,9 @@ fn count_words(text: &str) -> usize {
         .count()
 }
 
-/// Decides at a pause after a line whether the phrase has ended. A phrase that is entered in parts
-/// ends only with an empty line or at the maximum length.
+/// Decides whether the phrase has ended, when the input pauses after a line. `asked_at` is the
+/// number of words at which the prompt last asked for more, if it has. A phrase that is entered in
+/// parts ends only with an empty line or at the maximum length.
 fn is_complete(words: usize, asked_at: Option<usize>) -> bool {
     let [.., longest] = LENGTHS;
     match asked_at {

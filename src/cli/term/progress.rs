@@ -42,7 +42,8 @@ pub(crate) fn spinner(what: &'static str) -> ProgressBar {
     spinner
 }
 
-/// Runs `work`, which must not prompt, and shows a spinner if it takes long, except in a background job.
+/// Runs `work`, which must not prompt, and shows a spinner if it takes long, except in a background
+/// job.
 pub(crate) fn during<T>(what: &'static str, work: impl FnOnce() -> T) -> T {
     let (running, ended) = channel::<()>();
     let show = move || {

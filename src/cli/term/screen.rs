@@ -97,7 +97,8 @@ impl Status {
     }
 }
 
-/// Returns the maximum number of characters in a status line.
+/// Returns the maximum number of characters in a status line. The last column stays empty, because
+/// writing to it makes some terminals wrap.
 pub(crate) fn width() -> usize {
     let (columns, _) = size();
     columns.saturating_sub(1)

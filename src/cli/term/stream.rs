@@ -20,12 +20,14 @@ use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 use rustix::stdio::{stderr, stdout};
 
-/// Messages are dropped once this many bytes are unread. That is the log of a few thousand mined blocks.
+/// Messages are dropped once this many bytes are unread. That is the log of a few thousand mined
+/// blocks.
 const MAX_BACKLOG: usize = 1 << 20;
 /// How long an exiting process waits for each reader.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Standard output. Its timeout is long, because a command must learn that its result could not be written.
+/// Standard output. Its timeout is long, because a command must learn that its result could not be
+/// written.
 pub(crate) static STDOUT: LazyLock<Stream> =
     LazyLock::new(|| Stream::new(stdout(), Duration::from_secs(2)));
 /// Standard error. Its timeout is short, because every thread logs.
@@ -49,10 +51,11 @@ pub(crate) fn finish() {
 /// An output stream with a backlog of the messages that its reader has not accepted yet.
 pub(crate) struct Stream {
     fd: BorrowedFd<'static>,
-    /// How long a write waits for its message to be written, if the backlog was empty. While the reader
-    /// keeps up, output therefore stays in order with the other stream and with prompts.
+    /// How long a write waits for its message to be written, if the backlog was empty. While the
+    /// reader keeps up, output therefore stays in order with the other stream and with prompts.
     timeout: Duration,
     backlog: Mutex<Backlog>,
+    /// Notified when a message is added to the backlog, or has been written.
     changed: Condvar,
     /// Whether the thread that writes the backlog could be started.
     has_thread: OnceLock<bool>,
@@ -63,7 +66,9 @@ struct Backlog {
     messages: VecDeque<Vec<u8>>,
     /// The size of `messages`, plus that of the message that is being written.
     bytes: usize,
+    /// The number of messages that were dropped and have not been reported yet.
     dropped: u64,
+    /// The error of the thread's last write, until a caller of `write` receives it.
     error: Option<io::Error>,
 }
 
@@ -99,13 +104,16 @@ impl Stream {
         fstat(self.fd).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
     }
 
-    /// Starts the thread that writes the backlog, at the first call. Returns whether that thread runs.
+    /// Starts the thread that writes the backlog, at the first call. Returns whether that thread
+    /// runs.
     fn ensure_thread(&'static self) -> bool {
         *self
             .has_thread
             .get_or_init(|| Builder::new().name("output".into()).spawn(|| self.run()).is_ok())
     }
 
+    /// Writes as much of `message` as the reader accepts at once, and leaves the rest to the
+    /// thread. Drops the message if the backlog is full.
     fn enqueue(&self, mut message: &[u8]) -> io::Result<()> {
         let mut backlog = lock(&self.backlog);
         if backlog.bytes == 0 && backlog.error.is_none() {
@@ -121,6 +129,7 @@ impl Stream {
         backlog.bytes += message.len();
         backlog.messages.push_back(message.to_vec());
         self.changed.notify_all();
+        // Wait only if this is the sole message. Otherwise the reader is already behind.
         if backlog.bytes == message.len() {
             backlog = self.wait_until_written(backlog, self.timeout);
         }
@@ -163,7 +172,8 @@ impl Stream {
     }
 }
 
-/// Writes without the locks of `std`, which a blocked thread would hold for ever.
+/// A descriptor that is written directly. This bypasses the lock of `std::io::stdout` or `stderr`,
+/// which a blocked thread would hold for ever.
 struct Unbuffered(BorrowedFd<'static>);
 
 impl Write for Unbuffered {

@@ -1,4 +1,7 @@
-//! `network attach`: runs the lab on nodes that are already running.
+//! `network attach`: runs the lab, which controls a network and serves its dashboard, on nodes that
+//! are already running. The lab reaches them over RPC.
+//!
+//! To pace the miners means to set their hash rates so that blocks come at the desired interval.
 
 use std::time::Duration;
 
@@ -18,10 +21,11 @@ use crate::cli::term::passphrase::rpc_password;
 
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a headless scenario looks for the nodes. They are expected to be running, so their absence is
-/// reported soon.
+/// How long `network run --attach` looks for the nodes. They are expected to be running, so their
+/// absence is reported soon.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Attaches to the nodes, and runs the lab until it is stopped.
 pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) -> CliResult {
     if args.targets.is_empty() {
         return Err(CliError::usage(
@@ -52,11 +56,13 @@ pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) 
     terminal::run(context, flags, session, caller)
 }
 
-/// Reads the password, and describes the attachment of a headless scenario.
+/// Reads the RPC password, and returns the attachment with which `network run --attach` runs a
+/// scenario. `network attach` overrides some of its fields.
 pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> CliResult<Attachment> {
     let Some(user) = &credentials.user else {
         return Err(CliError::usage(
-            "attached nodes need --user or QUARRY_RPC_USER; create credentials with `quarry rpc-auth USER`",
+            "attached nodes need --user or QUARRY_RPC_USER; create credentials with `quarry \
+             rpc-auth USER`",
         ));
     };
     Ok(Attachment {
@@ -70,7 +76,8 @@ pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> Cli
     })
 }
 
-/// Returns the configuration that the flags describe. The lab waits for as many nodes as it lists.
+/// Returns the configuration that the flags describe. `targets` is the number of hosts given, and
+/// the default for the number of nodes that the lab waits for.
 fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabConfig> {
     let chain = context.spec.clone();
     let spacing = Duration::from_secs(chain.target_spacing.into());

@@ -1,4 +1,7 @@
 //! `network class`: the actions of its subcommands, the table of the students, and their export.
+//!
+//! A class is a lab (a local network) in which each student who joins from a browser gets a node. A
+//! student's seat is the right to use that node and its coins.
 
 use std::path::Path;
 
@@ -20,7 +23,8 @@ use crate::cli::args::class::{ClassCommand, StudentArg};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 
-/// Fails if the user has named a class that is not running, so that no command reaches another.
+/// Fails if the user has named a class that is not running. The command would otherwise act on
+/// whichever other class or lab is running.
 pub(super) fn require_running(context: &Context, name: Option<&ClassName>) -> CliResult {
     let Some(name) = name.map(ToString::to_string) else {
         return Ok(());
@@ -69,6 +73,7 @@ pub(super) fn run(
     }
 }
 
+/// Lists the stored classes with their numbers of students, and marks the `running` one.
 fn list(context: &Context, running: Option<&ClassStatus>) -> CliResult {
     let lab = context.lab();
     let mut objects = Vec::new();

@@ -1,4 +1,7 @@
 //! The subcommands of `network` that act on a running network.
+//!
+//! The process that runs the network is called the lab. Most subcommands become an `Action`, which
+//! is sent to the lab's dashboard server.
 
 use std::env;
 use std::ffi::OsString;
@@ -47,6 +50,8 @@ pub(super) fn connect(context: &Context) -> Result<Client, LabError> {
     Client::find(&context.lab(), chain.map(|_| context.spec.name.as_str()))
 }
 
+/// Sends the subcommand's action to the lab, waits for its effect, and prints the outcome. `exec`,
+/// `status` and `save` have no action, and are handled separately.
 pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     let explain = |error| explain(context, error);
     let mut client = connect(context);
@@ -57,6 +62,7 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
         return show(context, &client.map_err(explain)?, command);
     };
 
+    // `wait` may be run right after starting the lab, so it also waits for the lab to appear.
     if let Action::Wait(wait) = &action {
         let deadline = Instant::now() + wait.timeout().min(LAB_START_TIME);
         while matches!(client, Err(LabError::NotRunning(_))) && Instant::now() < deadline {
@@ -64,7 +70,8 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
             client = connect(context);
         }
     }
-    // A value that only a simulation accepts is a usage error everywhere else.
+    // The action is checked against the limits of real nodes, unless a simulation is running, whose
+    // limits are wider. An invalid value is thus a usage error even if no lab runs.
     if let Err(error) = check_action(&action, BackendKind::Nodes)
         && !client.as_ref().is_ok_and(is_simulation)
     {
@@ -210,8 +217,8 @@ fn wait_for_exit(context: &Context) -> CliResult {
     Ok(())
 }
 
-/// Replaces this process with a `quarry` command on a node's data directory, or with an RPC call to an
-/// attached node. If the network is not running, the node must be given by its number.
+/// Replaces this process with a `quarry` command on a node's data directory, or with an RPC call to
+/// an attached node. If the network is not running, the node must be given by its number.
 fn exec(
     context: &Context,
     client: Result<Client, LabError>,
@@ -242,8 +249,8 @@ fn exec(
     Err(command.args(words).exec()).or_fail_to("run quarry")
 }
 
-/// Returns the data directory in which `words` run for a node of the running network. An attached node has
-/// none, so the flags that call its RPC server are inserted into `words` instead.
+/// Returns the data directory in which `words` run for a node of the running network. An attached
+/// node has none, so the flags that call its RPC server are inserted into `words` instead.
 fn locate(
     context: &Context,
     client: &Client,
@@ -260,11 +267,13 @@ fn locate(
     }
     let mut nodes = status.nodes;
     let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
+    // Nodes are numbered from 1.
     let node = nodes.swap_remove(number - 1);
     if let Some(datadir) = node.datadir {
         return Ok(datadir);
     }
 
+    // clap requires at least one word.
     let subcommand = &words[0];
     if subcommand != "rpc" {
         return Err(LabError::Unavailable("exec"));

@@ -1,4 +1,5 @@
-//! The `network` command: runs a network with [`quarry_lab`], and controls it.
+//! The `network` command: runs a lab, which is a network of real or simulated nodes with a web
+//! dashboard, and controls a running one.
 
 mod attach;
 mod class;
@@ -57,7 +58,8 @@ pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) 
     }
 }
 
-/// Converts a lab error, and appends the advice that needs the user's command line.
+/// Converts a lab error, and appends the command that starts or stops the lab where that helps. The
+/// lab cannot format that command itself, because it does not know the user's flags.
 fn explain(context: &Context, error: LabError) -> CliError {
     let advice = match &error {
         LabError::NotRunning(_) => format!("; start one with `{}`", context.command("network")),

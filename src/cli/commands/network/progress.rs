@@ -1,4 +1,7 @@
 //! The progress of `network run`, for a terminal, a log or another program.
+//!
+//! An experiment consists of one run of a scenario or, in a sweep, of one run for each combination
+//! of parameter values.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -16,7 +19,7 @@ use crate::cli::term::output::Output;
 const LINE_INTERVAL: Duration = Duration::from_secs(30);
 /// Interval between progress lines with `--json-progress`.
 const JSON_INTERVAL: Duration = Duration::from_millis(250);
-/// The time after which the progress so far says something about the time left.
+/// No time left is shown before this much has elapsed, because the estimate would be erratic.
 const ESTIMATE_DELAY: Duration = Duration::from_secs(1);
 /// The length of the progress bar, in steps.
 const BAR_STEPS: u64 = 1_000;
@@ -51,12 +54,17 @@ fn new_bar(out: Output) -> ProgressBar {
 pub(super) struct Display {
     out: Output,
     backend: BackendKind,
-    /// Set with `--json-progress`. It stops the experiment when the reading program has gone.
+    /// The experiment's stop token, if `--json-progress` is given. It is cancelled when the program
+    /// that reads the progress has exited.
     json_stop: Option<CancellationToken>,
+    /// Created at the first progress, and dropped when a run finishes.
     bar: Option<ProgressBar>,
-    /// When the first run started. Reading earlier results says nothing about the pace.
+    /// When progress was first shown. The time before that, in which earlier results may have been
+    /// read, is left out of the estimate of the time left.
     started: Option<Instant>,
+    /// When the last progress line was written.
     last_line: Instant,
+    /// The finished part of the experiment, from 0 to 1.
     fraction: f64,
 }
 
@@ -84,6 +92,7 @@ impl Display {
         }
     }
 
+    /// Shows that `fraction` of the work is finished, with `text` and the estimated time left.
     fn show(&mut self, fraction: f64, mut text: String) {
         self.fraction = fraction;
         let started = self.started.get_or_insert_with(Instant::now);

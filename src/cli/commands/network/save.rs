@@ -1,4 +1,5 @@
-//! Writes the files that a running lab gives the user: a saved run, and the export of a class.
+//! Writes the output files of `network save` (an HTML replay of the dashboard) and of
+//! `network class export` (a CSV file), without overwriting an unrelated file.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -10,11 +11,11 @@ use serde_json::json;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
-/// The bytes by which an earlier file is recognised.
+/// How much of an existing file is read to decide whether the same command has written it.
 const START_BYTES: u64 = 4_096;
 
-/// Writes a file. An existing file is replaced only if it is empty, or if `is_earlier_output` recognises its
-/// start.
+/// Writes a file. An existing file is replaced only if it is empty, or if `is_earlier_output`
+/// recognises its start.
 pub(super) fn write_output_file(
     context: &Context,
     path: &Path,

@@ -1,4 +1,6 @@
-//! `network run` and `network scenarios`: headless experiments, and the built-in scenarios.
+//! `network run`, which runs a scenario without a dashboard, and `network scenarios`, which lists
+//! the built-in ones. A scenario is a file that describes a network, its events and assertions on
+//! the result.
 
 use std::num::NonZeroUsize;
 use std::path::Path;
@@ -27,7 +29,8 @@ use crate::cli::term::output::Output;
 /// The width of the column with the names in the list of scenarios.
 const NAME_WIDTH: usize = 20;
 
-/// Runs a scenario and writes its results. Fails if an assertion does. `seed` is the flag of `network`.
+/// Runs a scenario and writes its results. Fails if one of its assertions fails. `seed` is the
+/// value of `--seed`, which is a flag of the parent command `network`.
 pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliResult {
     let backend = if args.simulate { BackendKind::Simulator } else { BackendKind::Nodes };
     let values = parameter_values(args, seed)?;
@@ -88,6 +91,7 @@ fn parameter_values(args: &RunArgs, seed: Option<u64>) -> CliResult<Vec<(String,
         if values.iter().any(|(key, _)| key == "seed" || key == "network.seed") {
             return Err(CliError::usage("--seed and --set both give the seed; remove one of them"));
         }
+        // A scenario's values are TOML, whose integers are signed.
         let seed =
             i64::try_from(seed).map_err(|_| CliError::usage("--seed must be less than 2^63"))?;
         values.push(("network.seed".to_owned(), vec![seed.to_string()]));
@@ -130,6 +134,7 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
     if let Some(name) = name {
         return print_built_in(context, name);
     }
+    // Some scenarios load only for the simulator, so that is tried if real nodes are rejected.
     let load = |name: &str, backend| Scenario::load(name, &[], &[], backend);
     let scenarios = scenario::BUILT_IN
         .iter()

@@ -1,4 +1,8 @@
-//! Turns the flags of `network` into the configuration of a live lab.
+//! Turns the flags of `network` into the configuration of a lab, and starts it.
+//!
+//! A lab is a network of real or simulated nodes with a web dashboard. Its shape comes from the
+//! flags or from a scenario file. In a class, each student who joins from a browser also gets a
+//! node.
 
 use std::env;
 use std::net::Ipv4Addr;
@@ -27,6 +31,7 @@ use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
+/// The variable with the dashboard's access token. Without it, the token is random.
 const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 const TOKEN_LENGTHS: RangeInclusive<usize> = 16..=128;
 const DEFAULT_NODES: usize = 3;
@@ -37,10 +42,11 @@ const DEFAULT_SPEED: f64 = 1.0;
 const CLASS_BLOCK_TIME: Duration = Duration::from_secs(10);
 /// Default payments per second.
 const DEFAULT_TRAFFIC: f64 = 1.0;
-/// There is no default traffic on a chain with a longer coinbase maturity, because funding it would
-/// mine that many blocks unasked.
+/// The longest coinbase maturity, in blocks, with which random payments are on by default. The
+/// payments spend block rewards, so the lab first mines this many blocks without being asked.
 const MAX_MATURITY_FOR_DEFAULT_TRAFFIC: u32 = 10;
 
+/// Runs `network` without a subcommand, until the lab is stopped.
 pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {
     let flags = &args.lab;
     if flags.scenario.is_some() && context.settings.chain.is_some() {
@@ -111,7 +117,7 @@ pub(super) fn access(flags: &LabArgs) -> CliResult<Access> {
     Ok(Access { token: token()?, hosts: hosts.collect(), ticket: Ticket::default() })
 }
 
-/// Adds the dashboard's flags to the other parts of a session.
+/// Assembles the configuration of a lab's session, without a class or additional lessons.
 pub(super) fn session_config(
     flags: &LabArgs,
     access: Access,
@@ -131,6 +137,7 @@ pub(super) fn session_config(
     }
 }
 
+/// Loads the scenario of `--scenario`, if that flag is given.
 pub(super) fn scenario(args: &LabArgs, backend: BackendKind) -> CliResult<Option<Scenario>> {
     let Some(name) = &args.scenario else {
         return Ok(None);
@@ -178,7 +185,8 @@ pub(super) fn config_on(
         .map(|(number, share)| LabNodeConfig { name: default_name(number), share })
         .collect();
 
-    // Regtest has no difficulty to pace, and its subsidy soon halves to zero.
+    // Regtest mines only on request: its difficulty is too low to space blocks out, and continuous
+    // mining would soon halve its subsidy to zero.
     let mining = !args.no_mine && !chain.is_regtest();
     let has_traffic = mining
         && chain.coinbase_maturity <= MAX_MATURITY_FOR_DEFAULT_TRAFFIC

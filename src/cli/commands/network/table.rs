@@ -1,4 +1,7 @@
 //! The table of a network's nodes, for the live view and for `network status`.
+//!
+//! The status of a large simulation lists only a sample of its nodes. It then has a census, which
+//! counts all nodes by group and by tip.
 
 use console::{Alignment, measure_text_width, pad_str};
 use itertools::Itertools;
@@ -25,7 +28,7 @@ const MAX_IGNORED_DOWN_SHARE: f64 = 0.001;
 const WIDE_GAP: &str = "  ";
 const NARROW_GAP: &str = " ";
 
-/// The columns that a narrow terminal can do without.
+/// Which optional columns the table has, from the fewest to the most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Extras {
     None,
@@ -127,7 +130,7 @@ pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
     ] {
         let table = render(nodes, gap, extras);
         let rows = table.lines().skip(1);
-        // The reason why a node is down may be cut.
+        // Only the rows of running nodes must fit. The reason why a node is down may be truncated.
         if rows.zip(nodes).all(|(row, node)| !node.up || measure_text_width(row) <= width) {
             return table;
         }
@@ -135,7 +138,8 @@ pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
     render(nodes, NARROW_GAP, Extras::None)
 }
 
-/// Formats the nodes' conditions, each on a line of its own after a line break.
+/// Formats the problems that the nodes have diagnosed. Each line starts with a line break, so that
+/// the text can be appended to a table.
 pub(super) fn conditions(status: &Status) -> String {
     let lines = condition::in_full(status.conditions());
     lines.iter().map(|line| format!("\n{line}")).collect()

@@ -1,4 +1,5 @@
-//! Connects a live lab to the user's terminal or, with `--detach`, to the waiting caller.
+//! Connects a lab (the running network of `quarry network`) to the user: to the terminal and its
+//! keys or, with `--detach`, to the foreground process that waits until the network is ready.
 
 use std::fs::File;
 use std::process::{Command, Stdio};
@@ -36,7 +37,7 @@ const MAX_WAITING_KEYS: usize = 16;
 /// The factor by which a key changes the speed of a simulation.
 const SPEED_STEP: f64 = 2.0;
 
-/// The user's side of a lab's session.
+/// The frontend of a lab's session, which displays its events and reports when it is ready.
 struct Terminal<'a> {
     context: &'a Context,
     args: &'a LabArgs,
@@ -48,6 +49,7 @@ struct Terminal<'a> {
     configured_nodes: usize,
     /// The pace of a simulation as it was last shown, which the keys change.
     pace: Arc<Mutex<Option<Pace>>>,
+    /// Issues the URL with which `--open` gives a browser control of the dashboard.
     ticket: Ticket,
 }
 
@@ -106,7 +108,8 @@ pub(super) fn run(
     })
 }
 
-/// Returns the action of a key. `pace` is `None` unless the network is simulated.
+/// Returns the action of a key. `pace` is the speed of a simulation, and whether it is paused. It
+/// is `None` for real nodes, on which the keys `p`, `f` and `s` do nothing.
 fn action_of(key: char, pace: Option<Pace>) -> Option<Action> {
     let scaled = |pace: Pace, factor: f64| Action::Speed {
         speed: Some(Speed((pace.speed * factor).clamp(*SPEEDS.start(), *SPEEDS.end()))),
@@ -194,6 +197,7 @@ fn create_log(context: &Context) -> CliResult<File> {
         .or_fail_to(format_args!("write {}", path.display()))
 }
 
+/// Opens the dashboard in the user's browser. A failure is only reported through `note`.
 fn open_browser(ticket: &Ticket, endpoint: &Endpoint, note: impl Fn(&str)) {
     let mut command = Command::new(URL_OPENER);
     command

@@ -22,16 +22,18 @@ use crate::cli::error::CliResult;
 use crate::cli::published;
 use crate::cli::term::screen::{self, Screen};
 
-/// The number of replaced blocks in a line that no reorg has caused.
+/// The value of a `replaced` argument if the node's change is not a reorg.
 const NONE_REPLACED: u32 = 0;
 
-/// Displays the events of a lab.
+/// Displays the events of a lab, which is the network that `quarry network` runs.
 pub(super) struct View<'a> {
     context: &'a Context,
+    /// The interactive terminal, or `None` if the output is plain lines or JSON.
     screen: Option<&'a Screen>,
     /// The state after the events displayed so far.
     observed: ObservedState,
-    /// Each node's data directory, unless the node is attached.
+    /// Each node's data directory, indexed by its number minus 1. A node that the lab has not
+    /// started itself has none.
     datadirs: Vec<Option<PathBuf>>,
     /// For each node, the blocks that reorgs have disconnected since its last tip.
     replaced: HashMap<usize, u32>,
@@ -108,6 +110,8 @@ impl<'a> View<'a> {
                     screen.line(&format!("cut: nodes {}", format_groups(groups)));
                 }
             }
+            // A caption is the text of a lesson's or scenario's step. It is printed if it waits for
+            // the user, is the last step, or reports the lesson's status.
             Event::Caption {
                 title,
                 text,
@@ -183,8 +187,11 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Prints the dashboard's URL and, on a terminal, a title and some commands to try.
     fn print_banner(&self, status: &Status, endpoint: &Endpoint) -> CliResult {
-        // Anyone who can read the log of a Compose container can also read its token.
+        // In a container with a known published port, the URL includes the token that grants
+        // control. That reveals nothing, because whoever can read the log of a Compose container
+        // can also read its token.
         let url = match published::port() {
             Some(1..) => endpoint.control_url(),
             _ => endpoint.printed_url(),
@@ -233,6 +240,8 @@ impl<'a> View<'a> {
         Ok(())
     }
 
+    /// Prints the line of a running node whose tip, peers or problems have changed. `replaced` is
+    /// the number of blocks that a reorg has disconnected.
     fn print_change(&self, number: usize, replaced: u32) -> CliResult {
         match self.observed.node(number) {
             Some(node) if node.state == NodeState::Up && self.has_line_per_change => {

@@ -1,9 +1,13 @@
-//! Decides which node a container serves.
+//! Decides which node a Docker Compose container serves.
 //!
-//! Compose's container numbers are not stable identities: the replacement of a removed container gets a new
-//! one. So the running container with the lowest number serves node 1, to which the entrance leads.
-//! Compose removes that container last when it scales down, and prefers it for `exec`. Any other
-//! container keeps its node for as long as it exists, and a replacement takes a node that is free.
+//! The containers share a volume with one data directory per node, and coordinate through file
+//! locks on it. Node 1 is special, because the entrance (the service with the published ports)
+//! forwards to it.
+//!
+//! Compose's container numbers are not stable identities: the replacement of a removed container
+//! gets a new one. So the running container with the lowest number serves node 1. Compose removes
+//! that container last when it scales down, and prefers it for `exec`. Any other container keeps
+//! its node for as long as it exists, and a replacement takes a node that is free.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Write};
@@ -20,8 +24,8 @@ const ABSENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a container waits at most for the others, before it takes any free node. This exceeds
 /// the time that a node gets to stop.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a container serves its own node again after node 1 has failed in it. Each attempt stops that
-/// node for some seconds. With more, a repaired node 1 would wait longer for a container.
+/// How long a container serves its own node again after node 1 has failed in it. Each attempt stops
+/// that node for some seconds. With more, a repaired node 1 would wait longer for a container.
 const TAKEOVER_PAUSE: Duration = Duration::from_secs(60);
 /// A higher number is the random suffix of a container from `docker compose run`.
 const MAX_NUMBER: u32 = 999;
@@ -32,12 +36,15 @@ const LOCK_PAUSE: Duration = Duration::from_millis(10);
 /// The right to run a node, which ends on drop.
 pub(super) struct Claim {
     pub(super) node: u32,
+    /// The locked file that names this container as the node's host.
     host_file: File,
     _lock: File,
 }
 
 impl Claim {
-    /// Marks the node as running, for the division of the hash rate. A paused container keeps its locks.
+    /// Marks the node as running by touching its host file. The hash rate is divided among the
+    /// nodes with a recent heartbeat. The lock cannot show that, because a paused container keeps
+    /// it.
     pub(super) fn heartbeat(&self) -> io::Result<()> {
         self.host_file.set_modified(SystemTime::now())
     }
@@ -55,6 +62,7 @@ pub(super) struct Container {
     last_change: Instant,
     /// The container does not take over node 1 before this time.
     next_takeover: Instant,
+    /// The lock that shows the other containers that this one runs.
     _lock: Option<File>,
 }
 
@@ -107,6 +115,8 @@ impl Container {
         self.next_takeover = now + TAKEOVER_PAUSE;
     }
 
+    /// Whether this container should serve node 1: it has the lowest number, and node 1 has not
+    /// recently failed in it.
     fn is_due_for_first_node(&self, now: Instant) -> bool {
         self.predecessors == 0 && now >= self.next_takeover
     }
@@ -136,6 +146,7 @@ impl Container {
             }
         }
 
+        // Otherwise prefer the node served last, and then the one with the container's own number.
         let previous = previous.filter(|node| *node != FIRST_NODE);
         let same_number = self.number.filter(|_| self.has_all_predecessors());
         for node in previous.into_iter().chain(same_number) {
@@ -165,6 +176,8 @@ impl Container {
         self.is_due_for_first_node(now) && self.is_settled(now) && !self.is_served(FIRST_NODE)
     }
 
+    /// Locks `node` and records this container as its host. Returns `None` if another container has
+    /// it.
     fn claim(&self, node: u32) -> io::Result<Option<Claim>> {
         let lock = File::create(self.volume.node_lock(node))?;
         if !try_lock(&lock)? {

@@ -1,7 +1,9 @@
-//! The `replica` command: the entry point of each container of the Compose service `node`.
+//! The `replica` command: the entry point of each container of the Docker Compose service `node`.
 //!
-//! It claims a node of the shared volume, and runs `quarry up` for it as a child process. The child is
-//! replaced when the container must serve another node.
+//! The containers, or replicas, share a volume with one data directory per node. Each claims a node
+//! by locking its files, and runs `quarry up` for it as a child process. The published ports lead
+//! to node 1, which the container with the lowest number must serve, so a replica may have to
+//! replace its child with another node.
 
 mod container;
 mod link;
@@ -37,6 +39,7 @@ use crate::cli::term::output::Output;
 /// Interval at which a replica with a node looks at the other replicas.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The supervisor of this container's node.
 struct Replica<'a> {
     args: &'a ReplicaArgs,
     volume: Volume,
@@ -54,6 +57,8 @@ enum End {
     MustMove,
 }
 
+/// Runs the command after `--`. `up` is supervised on a claimed node, and any other command runs on
+/// the data of node 1.
 pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
     let replica = Replica {
         args,
@@ -80,6 +85,8 @@ pub(super) fn run(global: &GlobalArgs, args: &ReplicaArgs) -> CliResult {
 }
 
 impl Replica<'_> {
+    /// Runs `--check`: fails if node 1 would reject the settings of `command`. Starts no node, and
+    /// leaves a new volume empty.
     fn check(&self, command: Result<Args, clap::Error>) -> CliResult {
         let mut args = command.map_err(|error| {
             let text = error.to_string();
@@ -96,13 +103,16 @@ impl Replica<'_> {
         Settings::read(self.args, &mut args.global, up, &dir)?.check()
     }
 
-    /// Runs a command such as `docker compose run node create-wallet` on the data behind the entrance.
+    /// Replaces this process with a command such as `create-wallet`, on the data directory of node
+    /// 1.
     fn exec_on_first_node(&self) -> CliResult {
         link::set(&self.link, &self.node_dir(FIRST_NODE)?)?;
         let error = self.program()?.exec();
         Err(error).or_fail_to("run the command")
     }
 
+    /// Claims a node and serves it, and claims another whenever the container must move. Returns
+    /// when the node has stopped or failed.
     fn supervise(&self, global: &mut GlobalArgs, up: &UpArgs) -> CliResult {
         for signal in stop_signals() {
             let flag = Arc::clone(&self.has_stop_signal);
@@ -120,6 +130,8 @@ impl Replica<'_> {
             let end = Settings::read(self.args, global, up, &dir)
                 .and_then(|settings| self.serve(&mut container, &claim, &settings));
 
+            // `previous` is never node 1, so this is `Some` only if the container has left another
+            // node to take over node 1.
             let fallback_node = previous.filter(|node| *node != claim.node);
             match (end, fallback_node) {
                 (Ok(End::Stopped(status)), _) => return result_of(status),
@@ -141,7 +153,8 @@ impl Replica<'_> {
         Ok(())
     }
 
-    /// Returns `None` if a signal ends the wait. `previous` is the node to return to.
+    /// Waits until the container has claimed a node, preferably `previous`. Returns `None` if a
+    /// signal ends the wait.
     fn wait_for_claim(
         &self,
         container: &mut Container,
@@ -159,7 +172,8 @@ impl Replica<'_> {
         Ok(None)
     }
 
-    /// Starts the claimed node. Also returns a pacer if the node mines a share of the chain's hash rate.
+    /// Starts the claimed node. Also returns a pacer if the node mines a share of the chain's hash
+    /// rate.
     fn start_node(
         &self,
         claim: &Claim,
@@ -188,7 +202,8 @@ impl Replica<'_> {
         claim: &Claim,
         settings: &Settings<'_>,
     ) -> CliResult<End> {
-        // Compose has already replaced the container, so failing here would only stop the network.
+        // This is only a warning. Compose has already replaced the old container, so an error would
+        // leave the network without this node.
         if let Some(conflict) = settings.block_time_conflict() {
             self.out.warn(&conflict);
         }
@@ -217,7 +232,7 @@ impl Replica<'_> {
                 if container.must_move(claim, last_upkeep) {
                     return Ok(End::MustMove);
                 }
-                // Without a heartbeat, the other replicas only take a larger share.
+                // If this fails, the other replicas merely take a larger share of the hash rate.
                 let _ = claim.heartbeat();
                 if let Some(pacer) = &mut pacer {
                     pacer.update(&self.volume);
@@ -227,8 +242,8 @@ impl Replica<'_> {
         }
     }
 
-    /// Makes the selected chain the volume's default, once the node has started on it. Returns false
-    /// until then.
+    /// Makes the selected chain the volume's default, once the node has started on it. Returns
+    /// false until then.
     fn store_chain(&self, settings: &Settings<'_>) -> bool {
         let context = &settings.context;
         let uptime = Client::find(context.network().path())
@@ -258,6 +273,8 @@ impl Replica<'_> {
     }
 }
 
+/// Converts the node's exit status. A node that exits with an error code has printed the error
+/// itself.
 fn result_of(status: ExitStatus) -> CliResult {
     match status.code() {
         Some(0) => Ok(()),

@@ -1,4 +1,5 @@
-//! The process of a replica's node.
+//! The `quarry up` child process of a replica, which is a node's container in a Docker Compose
+//! network.
 
 use std::io;
 use std::process::{Child, Command, ExitStatus};
@@ -9,10 +10,11 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// Interval at which a replica looks for signals, for the end of its node, and for a free node.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time that a node gets to stop before another container takes it over, as in the Compose file.
+/// How long a node gets to shut down before it is killed. The Compose file allows the same time.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Stops the node on drop, so that it cannot outlive its claim.
+/// A running node. Dropping it stops the node and waits for its exit, so that the node cannot still
+/// be running when another container takes over its data directory.
 pub(super) struct NodeProcess(Child);
 
 impl NodeProcess {

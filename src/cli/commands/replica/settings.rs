@@ -1,4 +1,7 @@
 //! What a replica adds to the settings of its `up`, and which settings it rejects.
+//!
+//! A replica is a Docker Compose container that runs one node of a shared volume. The entrance is
+//! the service that forwards the published ports to the first node.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,6 +16,7 @@ use crate::cli::commands::up::{Plan, check_flags};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 
+/// A chain spec that ships with Quarry, and that anyone can therefore mine on.
 const LAB_SPEC: &str = include_str!("../../../../deploy/lab.toml");
 /// The most coins that the faucet pays per request.
 const DEFAULT_FAUCET: &str = "10";
@@ -45,8 +49,8 @@ impl<'a> Settings<'a> {
         Ok(Self { args, given: &up.settings, context })
     }
 
-    /// Whether the node mines. On regtest it does not by default, because one thread would find thousands
-    /// of blocks a second, and halve the rewards away.
+    /// Whether the node mines. On regtest it does not by default, because one thread would find
+    /// thousands of blocks a second, and halve the rewards away.
     pub(super) fn mines(&self) -> bool {
         let is_regtest = self.context.spec.is_regtest();
         !self.given.no_mine.unwrap_or(is_regtest)
@@ -57,8 +61,8 @@ impl<'a> Settings<'a> {
         self.given.hash_rate.is_none() && !self.context.spec.is_regtest()
     }
 
-    /// Whether the mining address is dropped, because nothing mines. It comes from the host's shell, and may
-    /// belong to another network.
+    /// Whether the mining address is dropped, because nothing mines. It comes from the host's
+    /// shell, and may belong to another network.
     fn ignores_mining_address(&self) -> bool {
         !self.mines() && self.given.stratum_listen.is_none()
     }
@@ -66,6 +70,7 @@ impl<'a> Settings<'a> {
     /// Returns the address of the entrance's P2P port on the LAN.
     fn external_address(&self) -> Option<String> {
         let address = self.args.lan_address.as_ref()?;
+        // The published P2P port is the prefix followed by 7, such as 7657.
         Some(format!("{address}:{}7", self.args.port_prefix))
     }
 
@@ -104,7 +109,8 @@ impl<'a> Settings<'a> {
         if let Some(address) = self.external_address() {
             command.env("QUARRY_EXTERNAL_ADDRESS", address);
         }
-        // On any other chain, the default wallet can hold coins that were never meant to be given away.
+        // The faucet is on by default only on the chain that was created for this volume. On any
+        // other chain, the default wallet can hold coins that were never meant to be given away.
         let volume_spec = self.spec_at(&volume.own_spec());
         if self.given.faucet.is_none() && volume_spec.as_ref() == Some(&self.context.spec) {
             command.env("QUARRY_FAUCET", DEFAULT_FAUCET);
@@ -148,7 +154,8 @@ impl<'a> Settings<'a> {
     }
 }
 
-/// Returns true if anyone can have a heavier chain with this spec.
+/// Whether `spec` ships with Quarry, so that anyone may already have mined a chain with more work
+/// on it.
 fn is_public(spec: &ChainSpec) -> bool {
     let lab = ChainSpec::from_toml(LAB_SPEC).expect("the lab's chain spec is valid");
     [ChainSpec::dev(), ChainSpec::regtest(), lab].contains(spec)

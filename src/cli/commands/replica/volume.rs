@@ -7,6 +7,9 @@
 //! | `own.toml` | the chain spec of the volume's own network |
 //! | `network.toml` | the default network of all nodes and of the lab |
 //! | `credentials` | the RPC password and the dashboard's token |
+//!
+//! A replica is a container that runs one node. The lab is the service that controls the nodes and
+//! serves the dashboard.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read};
@@ -25,6 +28,7 @@ const CREDENTIALS: &str = "credentials";
 const RPC_AUTH: &str = "rpc-auth";
 const TOKEN: &str = "dashboard-token";
 
+/// The path of the shared volume, from which the paths of its files are derived.
 #[derive(Debug, Clone)]
 pub(super) struct Volume(PathBuf);
 
@@ -37,22 +41,26 @@ impl Volume {
         self.0.join(format!("node-{node}"))
     }
 
-    /// The replica that locks this file serves the node.
+    /// Returns the file that a replica locks to claim `node`.
     pub(super) fn node_lock(&self, node: u32) -> PathBuf {
         self.0.join(format!("node-{node}.lock"))
     }
 
-    /// Names the container that serves the node, and is locked meanwhile. Others test this lock, because
-    /// a test of [`Self::node_lock`] would make a replica's claim fail.
+    /// Returns the file with the host name of the container that serves `node`, which keeps it
+    /// locked.
+    ///
+    /// Other processes test this lock to see whether the node is served. Testing takes a lock for
+    /// an instant, which on `node_lock` could make a replica's claim fail.
     pub(super) fn host_file(&self, node: u32) -> PathBuf {
         self.0.join(format!("node-{node}.host"))
     }
 
-    /// Locked while the container with this number runs.
+    /// Returns the file that is locked while the container with this number runs.
     pub(super) fn container_lock(&self, container: u32) -> PathBuf {
         self.0.join(format!("container-{container}.lock"))
     }
 
+    /// Returns the path of the chain spec that was created for this volume.
     pub(super) fn own_spec(&self) -> PathBuf {
         self.0.join(OWN_SPEC)
     }
@@ -73,14 +81,16 @@ impl Volume {
         is_locked(&self.0.join(CREDENTIALS).join(TOKEN))
     }
 
-    /// Creates the network and the credentials, unless the volume has them. `block_time` is in seconds.
+    /// Creates the network and the credentials, unless the volume has them. `block_time` is in
+    /// seconds.
     pub(super) fn prepare(&self, block_time: Option<u32>) -> io::Result<()> {
         let _lock = self.lock()?;
         self.create_missing(block_time)
     }
 
-    /// Like [`Self::prepare`], but dropping the result empties a new volume again. That volume can then still
-    /// get another block time, or a backup.
+    /// Like `prepare`, for a check of the settings. If the volume is new, this returns a guard that
+    /// removes everything again, so that the user can still choose another block time or restore a
+    /// backup into the volume.
     pub(super) fn prepare_for_trial(&self, block_time: Option<u32>) -> io::Result<Option<Trial>> {
         let lock = self.lock()?;
         let mut trial = None;
@@ -104,7 +114,8 @@ impl Volume {
             let spec = new_network(block_time)?;
             write_atomic(&self.own_spec(), spec.to_toml().as_bytes(), Readers::Owner)?;
         }
-        // A volume that is on `dev` without a default network stays there.
+        // Without `network.toml`, nodes use the `dev` network. If one has a `dev` chain already,
+        // the link is not created, because it would move the nodes to a new, empty chain.
         let is_on_dev = self.entries()?.iter().any(|dir| dir.join("dev").is_dir());
         if !is_on_dev {
             link_if_missing(OWN_SPEC, &self.0.join(DEFAULT_SPEC))?;
@@ -115,7 +126,8 @@ impl Volume {
         Ok(())
     }
 
-    /// Writes the credentials to a temporary directory and renames it, so that they appear atomically.
+    /// Writes the credentials to a temporary directory and renames it, so that they appear
+    /// atomically.
     fn create_credentials(&self) -> io::Result<()> {
         let (user, password) = RpcUser::generate("lab").map_err(io::Error::other)?;
         let new = self.0.join("credentials.new");
@@ -139,15 +151,18 @@ impl Volume {
         Ok(dir)
     }
 
+    /// Makes `spec` the default network of all nodes.
     pub(super) fn set_default_network(&self, spec: &ChainSpec) -> io::Result<()> {
-        // `write_atomic` on the link itself could overwrite the volume's own network.
+        // `network.toml` may be a link to `own.toml`, which a direct write could overwrite.
+        // Renaming replaces the link itself.
         let new = self.0.join("network.toml.new");
         write_atomic(&new, spec.to_toml().as_bytes(), Readers::Umask)?;
         fs::rename(new, self.0.join(DEFAULT_SPEC))
     }
 }
 
-/// Removes on drop what has been added to a new volume. Its lock keeps all replicas from starting meanwhile.
+/// Removes on drop what has been added to a new volume. Its lock keeps all replicas from starting
+/// meanwhile.
 pub(super) struct Trial {
     volume: Volume,
     earlier_entries: Vec<PathBuf>,
@@ -158,7 +173,7 @@ impl Drop for Trial {
     fn drop(&mut self) {
         for path in self.volume.entries().unwrap_or_default() {
             if !self.earlier_entries.contains(&path) {
-                // What stays is part of a valid volume.
+                // A failure is harmless, because whatever remains is part of a valid volume.
                 let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
             }
         }
@@ -180,7 +195,7 @@ fn link_if_missing(target: &str, link: &Path) -> io::Result<()> {
 
 fn new_network(block_time: Option<u32>) -> io::Result<ChainSpec> {
     let time = u32::try_from(unix_now()).map_err(io::Error::other)?;
-    // Nobody has the key of this hash.
+    // The genesis reward goes to the zero hash, for which nobody has a key.
     let mut spec = ChainSpec::draft("compose", PubkeyHash::ZERO, time);
     spec.genesis.message = format!("Quarry network {}", random_hex()?);
     if let Some(seconds) = block_time {

@@ -1,8 +1,12 @@
 //! The `send` command: pays from the whole wallet, or from one address that also gets the change.
 //!
 //! A running node relays the transaction. Without a node, this process mines a block that contains
-//! it and pays the reward to the configured mining address, or else to the sender. A guest of a
-//! paced network mines no such block, and leaves the transaction to its node's next start.
+//! it and pays the reward to the configured mining address, or else to the sender. A guest (a node
+//! that has joined a network whose miners limit their hash rate) mines no such block, and leaves
+//! the transaction to its node's next start.
+//!
+//! The ID of a payment is the idempotency key given with `--id`. If an order with the same ID is
+//! repeated, the wallet reports the first payment and makes no second one.
 
 mod receipt;
 mod shortfall;
@@ -54,14 +58,16 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let order = Order { context, args, from, to };
     wallet_access::check_exists(context)?;
 
-    // Signals are not deferred yet, so the wallet's first load, which can take long, can be interrupted.
+    // Signals are not deferred yet, so the wallet's first load, which can take long, can be
+    // interrupted.
     let Prepared { wallet, funds, warnings } = order.prepare().or_else(|error| {
         order.check_wallet_file()?;
         let attempt = if args.id.is_some() { " by this attempt" } else { "" };
         Err(error.map_message(|text| format!("nothing was sent{attempt}: {text}")))
     })?;
-    // This check precedes the prompt for a passphrase. It is skipped if an earlier attempt at the same
-    // order may have taken the funds, which only the node knows.
+    // Report a lack of funds before prompting for a passphrase. With an ID or with reserved coins,
+    // an earlier attempt at this same payment may be what has taken the funds. Only the wallet
+    // service can tell, so the check is then left to it.
     if args.id.is_none() && funds.reserved.0 == Amount::ZERO && funds.available.0 < args.amount {
         let reason = shortfall::explain(context, &wallet, args.amount, from, &funds)?;
         return Err(shortfall::report(context, &reason));
@@ -84,6 +90,8 @@ impl<'a> Order<'a> {
     fn prepare(&self) -> CliResult<Prepared<'a>> {
         let context = self.context;
         let wallet = WalletClient::connect(context)?;
+        // Without a node, the only confirmation is the block that this process mines. That block
+        // proves nothing if the network has other nodes, and a guest does not mine it.
         if let Some(confirmations) = self.args.wait
             && !wallet.has_node()
             && (confirmations.get() > 1 || wallet.is_cut_off() || guest::is_guest(context)?)
@@ -102,6 +110,7 @@ impl<'a> Order<'a> {
             }
         }
 
+        // Repeating a payment that has not failed spends nothing, so it need not wait for blocks.
         let warnings = match self.payment_with_same_id(&wallet)? {
             Some(payment) if !payment.state.has_failed() => Vec::new(),
             _ => download::wait(context, &wallet)?,
@@ -110,15 +119,17 @@ impl<'a> Order<'a> {
         Ok(Prepared { wallet, funds, warnings })
     }
 
-    /// Looks for the cause of a failure in the wallet's files. This is done only after a failure, because
-    /// parsing them costs more than a payment.
+    /// Opens the wallet file, and fails if it is unreadable or does not own the `--from` address.
+    /// This is called only to explain another failure, because parsing the file costs more than a
+    /// payment.
     fn check_wallet_file(&self) -> CliResult<Wallet> {
         let keys = wallet_access::open(self.context)?;
         wallet_access::check_owned(self.context, &keys, "--from", self.from)?;
         Ok(keys)
     }
 
-    /// Returns the current version of the payment that has used `--id`.
+    /// Returns the payment that was made with the same `--id`, if any. After a fee bump, that is
+    /// the replacement.
     fn payment_with_same_id(&self, wallet: &WalletClient<'_>) -> CliResult<Option<PaymentEntry>> {
         let Some(id) = &self.args.id else {
             return Ok(None);
@@ -148,6 +159,7 @@ impl<'a> Order<'a> {
         receipt.show(out)
     }
 
+    /// Sends the payment and, without a node, mines it into a block.
     fn pay(&self, wallet: &mut WalletClient<'_>, interrupts: &Interrupts) -> CliResult<Receipt> {
         let sent = self.send(wallet, interrupts)?;
         self.announce(wallet, &sent);
@@ -194,8 +206,11 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// Calls `sendfrom`, and repeats the call for as long as the node cannot yet decide whether the ID has
-    /// been used. The node waits some seconds in each such call.
+    /// Calls `sendfrom`, and repeats the call for as long as the node cannot yet decide whether the
+    /// ID has been used. The node waits some seconds in each such call.
+    ///
+    /// The inner error is that of the RPC call, which the caller explains by its code. The outer
+    /// one is any other failure, such as a wrong passphrase.
     fn call_sendfrom(
         &self,
         wallet: &mut WalletClient<'_>,
@@ -217,6 +232,7 @@ impl<'a> Order<'a> {
         }
     }
 
+    /// Returns the positional parameters of `sendfrom`. The source "*" stands for the whole wallet.
     fn sendfrom_params(&self) -> Value {
         let mut params = vec![
             json!(self.from.map_or("*".to_owned(), |from| from.to_string())),
@@ -228,7 +244,8 @@ impl<'a> Order<'a> {
         params.into()
     }
 
-    /// Reports the txid ahead of the receipt, because the command may be killed while it mines or waits.
+    /// Reports the txid ahead of the receipt, because the command may be killed while it mines or
+    /// waits.
     fn announce(&self, wallet: &WalletClient<'_>, sent: &SendFrom) {
         let out = self.context.out;
         let txid = sent.txid;
@@ -256,7 +273,8 @@ impl<'a> Order<'a> {
                 sent.earlier.len()
             )),
         }
-        // A fork can also reach a node without peers, because it may meet some at any time.
+        // `shallow_origin` is the height of a recent block on which the spent coins depend. A
+        // running node gets the warning even without peers, because it may meet some at any time.
         if let Some(height) = sent.shallow_origin
             && (wallet.has_node() || wallet.is_cut_off())
         {
@@ -270,8 +288,8 @@ impl<'a> Order<'a> {
         warnings
     }
 
-    /// Without a node, returns the block that confirms the payment, and mines it if necessary. A repeated
-    /// order may refer to a payment that has been confirmed, replaced or lost since.
+    /// Without a node, returns the block that confirms the payment, and mines it if necessary. A
+    /// repeated order may refer to a payment that has been confirmed, replaced or lost since.
     fn deliver(
         &self,
         wallet: &WalletClient<'_>,
@@ -306,8 +324,8 @@ impl<'a> Order<'a> {
     }
 }
 
-/// Names a payment before its receipt. On a terminal the txid is shortened, because the receipt with the
-/// whole txid follows directly.
+/// Names a payment before its receipt. On a terminal the txid is shortened, because the receipt
+/// with the whole txid follows directly.
 fn abbreviated_on_terminal(txid: Txid) -> String {
     let txid = txid.to_string();
     if io::stdout().is_terminal() && io::stderr().is_terminal() {

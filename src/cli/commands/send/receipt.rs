@@ -10,9 +10,10 @@ use crate::cli::term::output::Output;
 /// A payment that the wallet has made.
 pub(super) struct Receipt {
     pub(super) txid: Txid,
-    /// A number of coins. A node's number has eight decimals, and an offline payment's is not padded.
+    /// The fee in coins. It is kept as a JSON number to preserve its format: eight decimals if a
+    /// node has made the payment, and no trailing zeros otherwise.
     pub(super) fee: Value,
-    /// The block that an offline payment has mined.
+    /// The block that confirms the payment, if it was made without a running node.
     pub(super) block: Option<BlockHash>,
     /// Earlier, equal payments that could still be confirmed.
     pub(super) earlier: Vec<Txid>,

@@ -10,7 +10,8 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::wallet_client::WalletClient;
 
-/// Prints pychain's message, and `reason` on standard error. Returns the error of the command.
+/// Prints "Not enough funds!", and `reason` on standard error. The wording is that of pychain, the
+/// teaching chain whose commands Quarry re-creates. Returns the error of the command.
 pub(super) fn report(context: &Context, reason: &str) -> CliError {
     let shown = context.out.show(
         || json!({ "success": false, "error": "Not enough funds!", "reason": reason }),

@@ -43,8 +43,11 @@ struct Wait<'a> {
     noted_conditions: Vec<Condition>,
 }
 
-/// Waits until the payment, or its fee bump, has `wanted` confirmations or has failed, or until a signal
-/// arrives. A script would take a failure for a loss, so the wait outlasts a restart of the node.
+/// Waits until the payment, or its fee bump, has `wanted` confirmations or has failed, or until a
+/// signal arrives. Keeps `receipt` up to date.
+///
+/// The wait continues across a restart of the node. If the command failed then, a script could
+/// conclude that the payment is lost, and pay again.
 pub(super) fn for_confirmations<'a>(
     context: &'a Context,
     wallet: WalletClient<'a>,
@@ -113,6 +116,8 @@ impl<'a> Wait<'a> {
         Ok(())
     }
 
+    /// Returns the payment's state. A failed or unknown payment is reported as such only once the
+    /// node has all its peers' blocks.
     fn look_up(&self, txid: Txid) -> CliResult<Lookup> {
         match self.query(txid)? {
             Lookup::Found(payment) if !payment.state.has_failed() => Ok(Lookup::Found(payment)),
@@ -132,8 +137,8 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Records the payment's state in `receipt`, and reports a new reason for it. Fails if the payment has
-    /// failed.
+    /// Records the payment's state in `receipt`, and reports a new reason for it. Fails if the
+    /// payment has failed.
     fn on_found(&mut self, receipt: &mut Receipt, payment: PaymentEntry) -> CliResult {
         self.has_noted_outage = false;
         self.bar.set_position(payment.confirmations.into());
@@ -157,7 +162,7 @@ impl<'a> Wait<'a> {
         Ok(())
     }
 
-    /// Fails unless a peer could still have the payment.
+    /// Handles a payment that the wallet no longer knows. Fails unless a peer could still have it.
     fn on_forgotten(&mut self, txid: Txid) -> CliResult {
         let has_other_nodes = self.wallet.has_peer() || self.wallet.is_cut_off();
         if !has_other_nodes {
@@ -182,7 +187,8 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Looks for the node again after a query has failed with `error`. Fails if the node cannot return.
+    /// Looks for the node again after a query has failed with `error`. Fails if the node cannot
+    /// return.
     fn reconnect(&mut self, error: CliError) -> CliResult {
         let context = self.context;
         if !self.wallet.has_node() || context.is_ephemeral() {

@@ -9,7 +9,10 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::term::output::coins;
 
-/// Makes the test accounts the default wallet of an ephemeral node. A stored default wallet serves
+/// Creates the default wallet of an ephemeral node from the public test phrase, if `--fund` is
+/// given.
+///
+/// Call this only for an ephemeral node, whose data is temporary. A stored default wallet serves
 /// every network, so it must never get publicly known keys.
 pub(super) fn create_wallet(context: &Context) -> CliResult {
     let count = context.settings.test_accounts();
@@ -47,7 +50,9 @@ pub(super) struct Accounts {
 struct Account {
     address: String,
     private_key: String,
+    /// The BIP44 derivation path.
     path: String,
+    /// The spendable amount, in coins.
     balance: Value,
 }
 

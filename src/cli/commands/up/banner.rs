@@ -25,8 +25,9 @@ pub(super) struct Summary {
     datadir: PathBuf,
     mining_address: Option<String>,
     threads: usize,
+    /// The fraction of its time that each mining thread hashes.
     cpu_share: f64,
-    /// The limit on a guest of a paced network.
+    /// The mining limit, if the node has joined a network whose miners limit their hash rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     guest: Option<GuestMining>,
     p2p: String,
@@ -37,6 +38,7 @@ pub(super) struct Summary {
     faucet: Option<Faucet>,
     stratum: Option<String>,
     peer_addresses: Vec<String>,
+    /// The text with which another node joins this one, through `up --join`.
     invitation: Option<String>,
     /// A note for each default port that was in use.
     stepped_over: Vec<String>,
@@ -46,7 +48,7 @@ pub(super) struct Summary {
     /// The mock time with which a chain that is dated in the future starts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) mocktime: Option<u64>,
-    /// When blocks are mined apart from the CPU miner, in words.
+    /// Describes the blocks that are mined on a timer or for each transaction, if there are any.
     #[serde(skip)]
     auto_mining: Option<String>,
     /// Example commands that address this node.
@@ -76,8 +78,8 @@ pub(super) struct Summary {
 #[derive(Debug, Serialize)]
 struct Faucet {
     url: String,
-    /// The name of the wallet that pays, which is empty for the default wallet. It is `None` on regtest,
-    /// whose faucet has a key of its own.
+    /// The name of the wallet that pays, which is empty for the default wallet. It is `None` on
+    /// regtest, whose faucet has a key of its own.
     wallet: Option<String>,
     /// The most coins per request.
     #[serde(skip)]
@@ -150,6 +152,7 @@ impl Summary {
         }
     }
 
+    /// Adds the node's invitation to the summary.
     pub(super) fn invite(&mut self, invitation: Option<Invitation>) {
         self.invitation_address = invitation.as_ref().map(Invitation::address).unwrap_or_default();
         self.invitation = invitation.as_ref().map(ToString::to_string);
@@ -254,6 +257,8 @@ impl Summary {
         rows
     }
 
+    /// Says how another node joins this one. Returns no lines if there is no invitation, or if the
+    /// node accepts only listed peers.
     fn invitation_lines(&self) -> Vec<String> {
         let invitation = match &self.invitation {
             Some(invitation) if !self.is_restricted => invitation,
@@ -291,6 +296,7 @@ impl Summary {
         lines
     }
 
+    /// Formats the summary for an interactive terminal, with commands to try.
     pub(super) fn banner(&self) -> String {
         let mut lines = self.facts();
         lines.push(String::new());

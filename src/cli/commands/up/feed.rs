@@ -1,4 +1,5 @@
-//! Says in sentences what happens at a node, and summarises bursts.
+//! The event feed of `quarry up`: prints a sentence for each peer, block, payment and reorg, and
+//! one summary in place of a burst of similar events.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -18,20 +19,22 @@ use crate::cli::term::screen::Screen;
 const READ_DELAY: Duration = Duration::from_millis(200);
 /// The least time between two outputs, which lets a burst accumulate.
 const PAUSE: Duration = Duration::from_secs(2);
-/// More activities of one topic in one output become a summary.
+/// If more activities of one topic are printed at once, a single summary replaces their lines.
 const MAX_LINES_PER_TOPIC: usize = 3;
 
-/// Activities of one topic can share a sentence.
+/// The kind of an activity. Only activities of the same topic are summarised together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Topic {
     Peer { has_joined: bool },
     Block,
     Payment(Direction, PaymentState),
     Reorg,
+    /// Events were dropped, because they came faster than they were read.
     Skipped,
 }
 
-/// Prints the node's activity, and keeps `lost_rewards` current, until `stop` is cancelled.
+/// Prints the node's activity until `stop` is cancelled. It also updates `lost_rewards`, the number
+/// of block rewards that reorgs have taken away, which the status line shows.
 pub(super) async fn print(
     screen: &Screen,
     mut watch: ActivityWatch,
@@ -81,8 +84,8 @@ fn topic(activity: &Activity) -> Topic {
     }
 }
 
-/// Returns the lines in the order of the activities. A summary stands where the last activity of its topic
-/// would.
+/// Returns the lines in the order of the activities. A summary stands where the last activity of
+/// its topic would.
 fn describe(activities: &[Activity]) -> Vec<(Topic, String)> {
     let groups = activities.iter().into_group_map_by(|activity| topic(activity));
     let mut lines = Vec::new();
@@ -184,6 +187,7 @@ fn reorgs(reorgs: &[&Reorg]) -> String {
     text
 }
 
+/// Formats the sum of `amounts`, such as "50 coins".
 fn coins(amounts: &[Amount]) -> String {
     // The same coins can be paid many times, so the sum can exceed the supply.
     match Amount::checked_sum(amounts.iter().copied()) {

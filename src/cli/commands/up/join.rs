@@ -1,8 +1,12 @@
-//! `up --join`: fetches an invitation's chain spec, and remembers the network and the peer.
+//! `up --join`: fetches the chain spec from the node that has printed an invitation (the inviter),
+//! and remembers the network and that peer for later starts.
 //!
-//! The network becomes the default through `network.toml`. The peer and the network key go to a
-//! configuration file in the network's directory, in which `no-mine` marks a guest. Nothing is
-//! written until every check has passed.
+//! The network becomes the default through `network.toml`. The peer and the network's pre-shared
+//! key go to a configuration file in the network's directory. Nothing is written until every check
+//! has passed.
+//!
+//! A network is paced if its miners limit their hash rate. A node that joins one is a guest, which
+//! does not mine unless asked to. `no-mine` in the configuration file records that.
 
 use std::path::{self, Path, PathBuf};
 
@@ -21,7 +25,7 @@ use crate::cli::context::{Context, datadir_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::guest;
 
-/// Returns the chain spec of the network that the node is to run.
+/// Joins the invitation's network, and returns its chain spec. Does not start the node.
 pub(in crate::cli::commands) fn join(
     context: &Context,
     invitation: &Invitation,
@@ -29,19 +33,21 @@ pub(in crate::cli::commands) fn join(
     check_selection(context, invitation)?;
     let datadir = &context.selected;
     let known = default_network::known(context).find(|spec| spec.chain_id() == invitation.chain_id);
-    // A file that cannot be read is about to be replaced.
+    // The settings of an earlier join. An unreadable file is ignored, because it is replaced below.
     let before =
         known.as_ref().and_then(|spec| remembered(&datadir.network(spec)).ok()).unwrap_or_default();
     let key = given_key(context)?;
 
     let is_repeated =
         before.peer == Some(vec![invitation.address()]) && before.network_key_file == key;
-    // Only the inviter can show that a private network has been opened.
     let is_regtest = invitation.chain_id == ChainSpec::regtest().chain_id();
     let drops_key = key.is_none() && before.network_key_file.is_some();
+    // Joining without the earlier key makes a private network public. Only a response from the
+    // inviter justifies that, so another node on the LAN cannot stand in for it then.
     let may_use_lan = !context.settings.no_mdns.unwrap_or(is_regtest) && !drops_key;
     let (spec, is_paced) = match known {
-        // A service that always passes the flag must also start while that node is down.
+        // A repeated join does not contact the inviter, so that a service that always passes
+        // `--join` also starts while the inviter is down.
         Some(spec) if is_repeated => (spec, before.no_mine == Some(true)),
         known => fetch(context, invitation, key.as_deref(), known, may_use_lan)?,
     };
@@ -64,8 +70,10 @@ pub(in crate::cli::commands) fn join(
     Ok(spec)
 }
 
-/// Adds the remembered settings to `settings`. The installation has a condition if they turn mDNS
-/// off, which the user has not chosen.
+/// Adds the settings that earlier starts have remembered to `settings`, which take priority.
+///
+/// If the remembered settings turn mDNS off without the user having chosen that, the returned
+/// `Installation` has a note that says so, which the node reports while it has no peers.
 pub(super) fn with_remembered(
     mut settings: NodeSettings,
     network: &NetworkDir,
@@ -109,8 +117,8 @@ pub(super) fn with_remembered(
     Ok((settings, installation))
 }
 
-/// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or the
-/// node would relay the chain of its LAN to the containers.
+/// Whether a peer is in a Compose network that this machine hosts. mDNS is then off by default, or
+/// the node would relay the chain of its LAN to the containers.
 fn is_container(peer: &str) -> bool {
     peer.split(['/', ':']).any(|part| part.parse().is_ok_and(is_in_docker_network))
 }
@@ -131,7 +139,8 @@ fn remembered(network: &NetworkDir) -> CliResult<NodeSettings> {
         return Ok(NodeSettings::default());
     }
     let mut joined = NodeSettings::read(&file).or_fail()?;
-    // The OS would resolve `..` wrongly if the network's directory is a link.
+    // A key in the data directory is stored as `../NAME`. That is resolved here by its text,
+    // because the OS would resolve `..` wrongly if the network's directory is a link.
     if let Some(key) = &mut joined.network_key_file
         && let Ok(relative) = key.strip_prefix(network.path().join(".."))
     {
@@ -144,6 +153,7 @@ fn datadir_of(network: &NetworkDir) -> &Path {
     network.path().parent().unwrap_or(network.path())
 }
 
+/// Returns the absolute path of the network key file in the user's settings, if any.
 fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
     context
         .settings
@@ -154,8 +164,11 @@ fn given_key(context: &Context) -> CliResult<Option<PathBuf>> {
         .or_bad("--network-key-file")
 }
 
-/// Remembers the key with which a node has started, so that a plain `up` does not open its network.
-/// A pod has all its settings at every start, so there a missing key is deliberate.
+/// Remembers the network key with which a node has started, so that a later `up` without the flag
+/// keeps the network private.
+///
+/// A Kubernetes pod is exempt. It gets all its settings at every start, so a missing key is
+/// deliberate there.
 pub(super) fn remember_key(context: &Context) -> CliResult {
     let before = remembered(&context.network())?;
     let key = given_key(context)?.or(before.network_key_file.clone());
@@ -166,6 +179,8 @@ pub(super) fn remember_key(context: &Context) -> CliResult {
     remember(&context.network(), joined)
 }
 
+/// Writes the peers, the network key, `no-mine` and `no-mdns` of `joined` to the network's
+/// directory.
 fn remember(network: &NetworkDir, joined: NodeSettings) -> CliResult {
     let peers = joined.peer.unwrap_or_default();
     let mut table = toml::Table::new();
@@ -181,7 +196,8 @@ fn remember(network: &NetworkDir, joined: NodeSettings) -> CliResult {
     if joined.no_mine == Some(true) {
         table.insert("no-mine".into(), true.into());
     }
-    // The containers' network may be down at the next start.
+    // `no-mdns` is stored rather than detected again, because `is_container` recognises a peer only
+    // while its Docker network exists.
     if joined.no_mdns == Some(true) || peers.iter().any(|peer| is_container(peer)) {
         table.insert("no-mdns".into(), true.into());
     }
@@ -198,7 +214,8 @@ fn check_selection(context: &Context, invitation: &Invitation) -> CliResult {
     let name = &context.spec.name;
     if context.settings.chain.is_some() && context.spec.chain_id() != invitation.chain_id {
         return Err(CliError::Usage(format!(
-            "the invitation is for another network than '{name}', which is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting"
+            "the invitation is for another network than '{name}', which is selected by --chain, \
+             QUARRY_CHAIN or quarry.toml; remove that setting"
         )));
     }
     context.require_stopped()
@@ -206,8 +223,8 @@ fn check_selection(context: &Context, invitation: &Invitation) -> CliResult {
 
 /// Returns the chain spec, and whether the network is paced.
 ///
-/// If the inviter is too old to send a spec, the `known` spec is used. If the inviter has moved, any member
-/// on the LAN may send the spec instead.
+/// If the inviter is too old to send a spec, the `known` spec is used. If the inviter has moved,
+/// any member on the LAN may send the spec instead.
 fn fetch(
     context: &Context,
     invitation: &Invitation,
@@ -224,7 +241,8 @@ fn fetch(
         (Ok(info), _) => return Ok((info.spec, info.is_paced)),
         (Err(FetchError::Unsupported), Some(spec)) => return Ok((spec, false)),
         (Err(error @ FetchError::Unsupported), None) => format!(
-            "{error}; save the output of `quarry chain show` on that node as FILE, and replace --join with --chain FILE --peer {address}"
+            "{error}; save the output of `quarry chain show` on that node as FILE, and replace \
+             --join with --chain FILE --peer {address}"
         ),
         (Err(error), _) => error.to_string(),
     };

@@ -1,5 +1,8 @@
 //! The `up` command: runs a node, with a banner, a feed of events and a status line on a
 //! terminal, or plain log output otherwise.
+//!
+//! An ephemeral node (`--ephemeral`) runs on temporary data, which is deleted when it stops. A lab
+//! is the local network of `quarry network`, which runs each node as a child process.
 
 mod accounts;
 mod banner;
@@ -59,7 +62,8 @@ struct Report {
 pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
     check_flags(&context, args.ephemeral)?;
     if let Some(flag) = overridden_mining_flag(&context.settings, &args.settings) {
-        // `--no-mine=false` would make a guest mine at full speed.
+        // A guest has joined a network whose miners limit their hash rate. It is not advised to use
+        // `--no-mine=false`, which would make it mine at full speed.
         let remedy = if guest::is_guest(&context)? {
             "remove that setting"
         } else {
@@ -74,7 +78,8 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
         leave_ephemeral(&mut context)?;
     }
 
-    // This is declared outside the runtime, so that the data is deleted only after the runtime has shut down.
+    // This is declared outside the runtime, so that the data is deleted only after the runtime has
+    // shut down.
     let mut ephemeral = None;
     let mut report = Report::default();
     let result = run_until_stopped(|stop| async {
@@ -97,7 +102,10 @@ fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
     Ephemeral::create(&context.selected, &context.spec).or_fail_to(what)
 }
 
-/// Deletes the data of an ephemeral node, unless it has failed while a script may rely on it.
+/// Deletes the data of an ephemeral node that has ended with `result`.
+///
+/// If the node has failed after announcing its start, the data is kept and marked as failed. Later
+/// commands then report the failure, instead of silently using the stored chain.
 fn end_ephemeral(ephemeral: Ephemeral, result: CliResult, is_announced: bool) -> CliResult {
     let result = match result {
         Err(error) if is_announced => {
@@ -141,6 +149,7 @@ pub(super) fn run_as_child(mut context: Context) -> CliResult {
     })
 }
 
+/// Cancels `stop` when standard input closes.
 fn stop_with_input(stop: CancellationToken) -> io::Result<()> {
     let read = move || {
         // A read error counts as end of input.
@@ -151,6 +160,7 @@ fn stop_with_input(stop: CancellationToken) -> io::Result<()> {
     thread::Builder::new().name("input".into()).spawn(read).map(drop)
 }
 
+/// Sets up the output, builds the configuration, and runs the node until it stops for good.
 async fn start_and_run(
     context: Arc<Context>,
     caller: Option<Caller>,
@@ -213,10 +223,11 @@ fn config(context: &Context) -> CliResult<Config> {
     Plan::new(context)?.into_config(context)
 }
 
-/// Returns a flag that requests mining, but is overridden by `no-mine`. `given` has only the flags and
-/// variables, and `merged` also the settings file.
+/// Returns a flag that requests mining, but is overridden by `no-mine`. `given` has only the flags
+/// and variables, and `merged` also the settings file.
 fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option<&'static str> {
-    // Deployments pass a hash rate to every node, and turn mining off beside it.
+    // Deployments pass a hash rate to every node, together with `--no-mine` for those that must not
+    // mine. `--threads` and `--hash-rate` therefore count only if `no-mine` comes from the file.
     let is_off_in_file = given.no_mine.is_none();
     let has_stratum = merged.stratum_listen.is_some();
     if merged.no_mine != Some(true) {
@@ -232,8 +243,8 @@ fn overridden_mining_flag(merged: &NodeSettings, given: &NodeSettings) -> Option
     }
 }
 
-/// Runs the node until it stops, and on its first start prints the summary. Returns a handover if
-/// the node must start again.
+/// Runs the node until it stops, and on its first start prints the summary. If it has stopped to
+/// restore a snapshot, returns the `Handover` with which it must be started again.
 async fn run_node(
     context: &Context,
     config: &Config,
@@ -253,7 +264,8 @@ async fn run_node(
 
     let show = async {
         if !report.is_announced {
-            // A node whose user has not learnt of it must not stay behind.
+            // If the start cannot be reported, the node is stopped, because nobody would know that
+            // it runs.
             finish_first_start(context, config, &view, &endpoints, report, &stop)
                 .await
                 .inspect_err(|_| stop.cancel())?;
@@ -319,7 +331,8 @@ fn announce(
         screen.line(&summary.banner());
     } else {
         summary.log();
-        // A summary would tell the caller that the node is running.
+        // The node is already stopping, so the caller of `--detach` gets no summary, which it would
+        // take for a successful start.
         if report.caller.is_some() && stop.is_cancelled() {
             return Ok(());
         }

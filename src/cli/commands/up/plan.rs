@@ -33,7 +33,8 @@ fn check_regtest_flags(context: &Context, is_ephemeral: bool) -> CliResult {
             "{flag} works only on regtest, but the network is '{}': add --chain regtest",
             context.spec.name
         ))),
-        // What the directory holds now does not matter: another network can use its wallets later.
+        // This is rejected even if the directory has no wallet yet, because all networks share the
+        // wallets that are created in it later.
         _ if settings.rpc_password.is_some() && !is_ephemeral => Err(CliError::usage(
             "--rpc-password is no secret, and would open the stored wallets, which all networks \
              share: add --ephemeral, or keep the data and use --rpc-auth with credentials from \
@@ -43,7 +44,8 @@ fn check_regtest_flags(context: &Context, is_ephemeral: bool) -> CliResult {
     }
 }
 
-/// A start for which nothing has been written yet.
+/// The checked configuration of a node that is about to start. Making it writes nothing, so the
+/// wallet or the address for block rewards may not exist yet.
 pub(in crate::cli::commands) struct Plan {
     /// The node's configuration, without the address that [`Self::payout`] provides.
     pub(in crate::cli::commands) config: Config,
@@ -53,10 +55,12 @@ pub(in crate::cli::commands) struct Plan {
 }
 
 impl Plan {
+    /// Checks the settings, and combines them with those that `up --join` has remembered.
     pub(in crate::cli::commands) fn new(context: &Context) -> CliResult<Self> {
         let (settings, installation) =
             join::with_remembered(context.settings.clone(), &context.network())?;
         let given = mining_address(context)?;
+        // A guest has joined a network whose miners limit their hash rate, and gets a limit too.
         let is_guest = guest::is_guest(context)?;
         let limit = guest::limit(&settings).filter(|_| is_guest);
         let mines = limit != Some(GuestMining::Off) && mining_enabled(context, &settings);
@@ -74,6 +78,8 @@ impl Plan {
             guest: limit,
             faucet_wallet: context.named_wallet().unwrap_or_default().to_owned(),
             installation: Installation {
+                // The user's `--datadir`, `--config` and `--chain`, for commands that the node
+                // suggests.
                 flags: context.command("")["quarry".len()..].trim_end().to_owned(),
                 up_command: Some(join::up_command(
                     &context.selected,
@@ -89,8 +95,8 @@ impl Plan {
         Ok(Self { config, payout })
     }
 
-    /// Completes the configuration with the payout address. This may create the wallet, or prompt for
-    /// its passphrase.
+    /// Completes the configuration with the payout address. This may create the wallet, or prompt
+    /// for its passphrase.
     pub(super) fn into_config(self, context: &Context) -> CliResult<Config> {
         let mut config = self.config;
         let Some(payout) = self.payout? else {
@@ -105,7 +111,7 @@ impl Plan {
         if let Some(stratum) = &mut config.stratum {
             stratum.payout = config.mine_to;
         }
-        // Otherwise standard error is the log, which a program may parse.
+        // Without a terminal, standard error is the log, which a program may parse.
         if is_new_wallet && io::stderr().is_terminal() {
             wallet_access::note_recovery_phrase(context);
         }

@@ -25,9 +25,12 @@ type Field = (Priority, String);
 /// Display priority of a field, lowest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Priority {
+    /// The expected time until the CPU miner finds a block.
     ExpectedTime,
+    /// The miners that are connected through Stratum.
     External,
     TipAge,
+    /// The number of blocks that the CPU miner has found.
     Found,
     HashRate,
     Mempool,
@@ -35,8 +38,11 @@ enum Priority {
     Height,
 }
 
-/// Refreshes the status line until `stop` is cancelled. A condition is printed in full when it starts,
-/// and its cause stays in view. Its remedy does not, because a cut line could end within a command.
+/// Refreshes the status line until `stop` is cancelled.
+///
+/// A condition is a problem that the node has diagnosed, with a cause and a remedy. Both are
+/// printed once when it starts, and the cause stays above the status line. The remedy does not
+/// stay, because the status area truncates long lines, which could cut a suggested command short.
 pub(super) async fn run(
     screen: &Screen,
     view: &NodeView,
@@ -142,7 +148,8 @@ fn external_miners(stratum: &StratumInfo, lost: usize) -> String {
     )
 }
 
-/// A stale block came too late to become the tip. A lost one was replaced in a reorg.
+/// Formats a count of mined blocks. A stale block came too late to become the tip. A lost one was
+/// replaced in a reorg.
 fn blocks_found(blocks: u64, stale: u64, lost: usize) -> String {
     match (stale, lost) {
         (0, 0) => format!("{blocks} found"),

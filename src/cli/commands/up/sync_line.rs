@@ -10,6 +10,7 @@ use quarry_network::SyncProgress;
 const SPEED_TIME: Duration = Duration::from_secs(60);
 const MAX_BAR_WIDTH: usize = 30;
 
+/// Draws the progress of a block download, and estimates the time left from its recent speed.
 #[derive(Default)]
 pub(super) struct SyncLine {
     /// The recent heights of a sync, each with the time at which it was reached.
@@ -17,16 +18,20 @@ pub(super) struct SyncLine {
 }
 
 impl SyncLine {
+    /// Formats the bar and its text for `width` columns. `now` is the time since any fixed instant.
     pub(super) fn render(&mut self, progress: SyncProgress, now: Duration, width: usize) -> String {
         let text = match self.seconds_left(progress, now) {
             Some(left) => format!("{progress}, {} left", format::duration(left)),
             None => progress.to_string(),
         };
+        // One column is the space between the bar and the text.
         let cells = width.saturating_sub(text.len() + 1).min(MAX_BAR_WIDTH);
         let full = (progress.fraction() * cells as f64) as usize;
         format!("{}{} {text}", "█".repeat(full), "░".repeat(cells - full))
     }
 
+    /// Records the current height, and estimates the time left. Returns `None` until two different
+    /// heights have been seen within `SPEED_TIME`.
     fn seconds_left(&mut self, progress: SyncProgress, now: Duration) -> Option<u64> {
         // The height falls when the download of another branch begins.
         self.heights
