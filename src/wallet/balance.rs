@@ -20,6 +20,7 @@ pub const fn coinbase_confirmations(spec: &ChainSpec) -> u32 {
     spec.wallet_maturity()
 }
 
+/// A set of outpoints.
 pub(super) type OutPoints = HashSet<OutPoint, CoinHasher>;
 
 /// The chain state needed to determine coinbase maturity.
@@ -102,6 +103,7 @@ impl Balances {
 /// A summary of one address's confirmed coins, whose size does not depend on their number.
 pub struct AddressCoins {
     pub(super) context: BalanceContext,
+    /// The public key hash of the address.
     pub(super) owner: PubkeyHash,
     /// The total value of the coins, in satoshis.
     pub(super) units: u64,
@@ -121,7 +123,8 @@ impl AddressCoins {
         points
     }
 
-    /// Reads all coins of `owner`.
+    /// Summarizes `coins`, which must be all confirmed coins of `owner`. `involved` is the result
+    /// of `Self::involved` for the address's mempool transactions.
     pub fn read<E>(
         context: BalanceContext,
         owner: PubkeyHash,
@@ -157,6 +160,7 @@ impl AddressCoins {
     }
 }
 
+/// Returns whether `coin` is a coinbase output with too few confirmations to be spent.
 fn is_immature(coin: &Coin, context: BalanceContext) -> bool {
     let confirmations = match context.tip_height.checked_sub(coin.height) {
         Some(blocks_above) => blocks_above.saturating_add(1),

@@ -1,5 +1,9 @@
-//! Other copies of a wallet's secrets in its data directory, which would defeat a new passphrase: backups,
-//! restored wallets, and the snapshots of releases up to 0.7.0.
+//! Finds the other copies of a wallet's recovery phrase in its data directory.
+//!
+//! A passphrase protects nothing while another file has the same phrase in clear text. Such a file
+//! can be a backup, the same wallet restored under another name, or part of a chain snapshot that a
+//! release up to 0.7.0 saved. Copies are recognized by their wallet ID, which is the hash of the
+//! master public key.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -22,8 +26,9 @@ const PHRASE_KEY: &[u8] = b"\"phrase\": ";
 /// spare. The limit also ends a cycle of symbolic links.
 const MAX_DEPTH: usize = 6;
 
-/// Removes the keys of the wallet `live` from the snapshots in `data_dir`. A snapshot's copy loses its
-/// keys only if `live` has them all.
+/// Removes the keys from the snapshots' copies of the wallet `live`, which is about to get a
+/// passphrase. A copy that has an imported descriptor that `live` lacks keeps its keys, because
+/// that descriptor may exist nowhere else.
 ///
 /// # Errors
 /// [`WalletError::ClearCopy`] if any other file has the recovery phrase in clear text. Nothing is changed
@@ -98,16 +103,19 @@ fn is_in_snapshot(data_dir: &Path, path: &Path) -> bool {
     relative.iter().nth(1).is_some_and(|component| component == "snapshots")
 }
 
+/// Reads a file. An unreadable file yields no bytes, so the search skips it instead of failing.
 fn read_or_empty(path: &Path) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(fs::read(path).unwrap_or_default())
 }
 
-/// Searches the bytes instead of parsing them, because a corrupt file can still disclose the phrase.
+/// Returns whether a wallet file has a recovery phrase in clear text. This searches the bytes
+/// instead of parsing them, because a corrupt file can still disclose the phrase.
 fn has_phrase(bytes: &[u8]) -> bool {
     bytes.windows(PHRASE_KEY.len()).any(|window| window == PHRASE_KEY)
 }
 
-/// Finds the files that begin like a wallet file, whatever their names.
+/// Finds the files at most `depth` levels below `path` that begin like a wallet file, whatever
+/// their names. Unreadable directories are skipped.
 fn wallet_files(path: &Path, depth: usize) -> Vec<PathBuf> {
     if path.is_file() {
         return if has_header(path) { vec![path.to_owned()] } else { Vec::new() };

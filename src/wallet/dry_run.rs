@@ -18,7 +18,8 @@ impl Wallet {
             return Err(WalletError::EmptyPassphrase);
         }
         let [path, companions @ ..] = data_files(path);
-        // A new wallet has a random ID, so every record belongs to another wallet.
+        // Look for a journal or history that a deleted wallet has left. A new wallet gets a random
+        // wallet ID, so any record in those files belongs to another wallet.
         let has_records = |file: &PathBuf| file.metadata().is_ok_and(|metadata| metadata.len() > 0);
         let files: Vec<_> = companions.into_iter().filter(has_records).collect();
         // The files are not leftovers if another process has just created the wallet.

@@ -16,7 +16,10 @@ use quarry_core::util::format::shell_word;
 #[derive(Debug, thiserror::Error)]
 pub enum WalletError {
     /// The wallet file does not exist.
-    #[error("no wallet at {}: create one with `quarry create-wallet` and the same --datadir", .path.display())]
+    #[error(
+        "no wallet at {}: create one with `quarry create-wallet` and the same --datadir",
+        .path.display()
+    )]
     NotFound {
         /// The expected path of the wallet file.
         path: PathBuf,
@@ -27,34 +30,59 @@ pub enum WalletError {
         /// The existing file.
         path: PathBuf,
     },
-    /// The target path is vacant, but another wallet's journal or history lies beside it.
-    #[error("{} is missing, but its wallet has left {}; put the wallet file back, restore that wallet, move these files to where it is, or choose another name; if that wallet is of no more use, delete them", .path.display(), .files.iter().map(|file| file.display()).join(" and "))]
+    /// No wallet file exists at the target path, but another wallet has left its journal or history
+    /// (the files that record its transactions) beside it.
+    #[error(
+        "{} is missing, but its wallet has left {}; put the wallet file back, restore that \
+         wallet, move these files to where it is, or choose another name; if that wallet is of \
+         no more use, delete them",
+        .path.display(),
+        .files.iter().map(|file| file.display()).join(" and ")
+    )]
     Leftovers {
         /// The path of the wallet file.
         path: PathBuf,
         /// The journal, the history or both.
         files: Vec<PathBuf>,
     },
-    /// One of the wallet's files is mounted by itself.
-    #[error("{} is mounted by itself, so the wallet cannot keep its payments and addresses; mount its directory instead", .path.display())]
+    /// The wallet file, its journal or its history is itself a mount point, as when a container
+    /// mounts a single file instead of its directory.
+    #[error(
+        "{} is mounted by itself, so the wallet cannot keep its payments and addresses; mount \
+         its directory instead",
+        .path.display()
+    )]
     Mounted {
         /// The file.
         path: PathBuf,
     },
     /// A passphrase would not protect the wallet, because another file has its recovery phrase.
-    #[error("{} has this wallet's recovery phrase in clear text, and may be the only copy of something in it; move that wallet or snapshot out of the data directory, or delete it, before you set a passphrase", .path.display())]
+    #[error(
+        "{} has this wallet's recovery phrase in clear text, and may be the only copy of \
+         something in it; move that wallet or snapshot out of the data directory, or delete \
+         it, before you set a passphrase",
+        .path.display()
+    )]
     ClearCopy {
         /// The other file.
         path: PathBuf,
     },
     /// A restore would write the recovery phrase of an encrypted wallet in clear text.
-    #[error("{} is the same wallet with a passphrase, which a copy without one would defeat; use `restore-wallet --encrypt`, or restore into another data directory", .path.display())]
+    #[error(
+        "{} is the same wallet with a passphrase, which a copy without one would defeat; use \
+         `restore-wallet --encrypt`, or restore into another data directory",
+        .path.display()
+    )]
     EncryptedCopy {
         /// The encrypted wallet.
         path: PathBuf,
     },
     /// The path is a symbolic link.
-    #[error("{} is a symbolic link; a wallet must be a regular file, so replace the link with the file itself", .path.display())]
+    #[error(
+        "{} is a symbolic link; a wallet must be a regular file, so replace the link with the \
+         file itself",
+        .path.display()
+    )]
     Symlink {
         /// The link.
         path: PathBuf,
@@ -66,7 +94,12 @@ pub enum WalletError {
         path: PathBuf,
     },
     /// The file is accessible to other users.
-    #[error("{} is accessible to other users (mode {mode:04o}); unless its file system has fixed modes, as exFAT does, restrict it with: chmod 600 {}", .path.display(), shell_word(.path))]
+    #[error(
+        "{} is accessible to other users (mode {mode:04o}); unless its file system has fixed \
+         modes, as exFAT does, restrict it with: chmod 600 {}",
+        .path.display(),
+        shell_word(.path)
+    )]
     WrongMode {
         /// The file.
         path: PathBuf,
@@ -74,7 +107,11 @@ pub enum WalletError {
         mode: u32,
     },
     /// The wallet file is corrupt, truncated or was edited.
-    #[error("the wallet file {} is corrupt ({what}); move only that file away, and restore it under the same name, from a backup or with restore-wallet", .path.display())]
+    #[error(
+        "the wallet file {} is corrupt ({what}); move only that file away, and restore it \
+         under the same name, from a backup or with restore-wallet",
+        .path.display()
+    )]
     Corrupt {
         /// The file.
         path: PathBuf,
@@ -82,7 +119,11 @@ pub enum WalletError {
         what: String,
     },
     /// The change would make the wallet file too large to load.
-    #[error("the wallet file {} would exceed the limit of {max_mib} MiB and was not changed; use another wallet", .path.display())]
+    #[error(
+        "the wallet file {} would exceed the limit of {max_mib} MiB and was not changed; use \
+         another wallet",
+        .path.display()
+    )]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -90,7 +131,11 @@ pub enum WalletError {
         max_mib: u64,
     },
     /// The file's format version is not supported.
-    #[error("{} has wallet format {found}, but this version of quarry supports up to format {known}; use the newer version that wrote it", .path.display())]
+    #[error(
+        "{} has wallet format {found}, but this version of quarry supports up to format \
+         {known}; use the newer version that wrote it",
+        .path.display()
+    )]
     UnknownVersion {
         /// The file.
         path: PathBuf,
@@ -105,7 +150,8 @@ pub enum WalletError {
     WrongPassphrase,
     /// The new passphrase is empty.
     #[error(
-        "the passphrase is empty: enter at least one character; `quarry wallet passphrase --remove` removes that of an existing wallet"
+        "the passphrase is empty: enter at least one character; `quarry wallet passphrase \
+         --remove` removes that of an existing wallet"
     )]
     EmptyPassphrase,
     /// The operation needs private keys, but the wallet is locked.
@@ -113,7 +159,8 @@ pub enum WalletError {
     Locked,
     /// The first address of a coin type needs an unlocked wallet, to derive the account xpub.
     #[error(
-        "the wallet is locked and has no address for coin type {coin_type} yet; unlock it once to derive the first one"
+        "the wallet is locked and has no address for coin type {coin_type} yet; unlock it once \
+         to derive the first one"
     )]
     LockedForNewNetwork {
         /// The requested BIP44 coin type.
@@ -124,7 +171,8 @@ pub enum WalletError {
     WatchOnly,
     /// A descriptor without private keys was imported into a wallet with private keys.
     #[error(
-        "cannot import a descriptor without private keys into a wallet with private keys; create a watch-only wallet (createwallet with disable_private_keys)"
+        "cannot import a descriptor without private keys into a wallet with private keys; \
+         create a watch-only wallet (createwallet with disable_private_keys)"
     )]
     ImportWithoutKey,
     /// A descriptor with private keys was imported into a watch-only wallet.
@@ -134,7 +182,8 @@ pub enum WalletError {
     ImportWithKey,
     /// An imported range is empty, too large or out of bounds, or an unranged descriptor is active.
     #[error(
-        "invalid range: it must begin below its end, end below 2147483648 and add at most {max} indexes at a time"
+        "invalid range: it must begin below its end, end below 2147483648 and add at most \
+         {max} indexes at a time"
     )]
     ImportRange {
         /// The maximum number of indexes that one import may add.
@@ -142,7 +191,8 @@ pub enum WalletError {
     },
     /// A watch-only wallet has no active descriptor to derive the address from.
     #[error(
-        "the wallet has no active descriptor for this kind of address; import a ranged descriptor and make it active"
+        "the wallet has no active descriptor for this kind of address; import a ranged \
+         descriptor and make it active"
     )]
     NoActiveDescriptor,
     /// A label or comment exceeds its length limit.
@@ -160,7 +210,8 @@ pub enum WalletError {
     NotEncrypted,
     /// A KDF parameter is out of bounds. This is checked before any memory is allocated.
     #[error(
-        "key derivation parameter {what} is {found}, outside {min}..={max}; the wallet file is corrupt or was tampered with"
+        "key derivation parameter {what} is {found}, outside {min}..={max}; the wallet file is \
+         corrupt or was tampered with"
     )]
     KdfOutOfBounds {
         /// The parameter's name.
@@ -182,7 +233,11 @@ pub enum WalletError {
     #[error("invalid recovery phrase: {0}")]
     BadPhrase(#[from] PhraseError),
     /// Another process held the wallet's lock for too long.
-    #[error("timed out after {seconds} s waiting for another process to release the wallet lock {}; try again when it has finished", .path.display())]
+    #[error(
+        "timed out after {seconds} s waiting for another process to release the wallet lock \
+         {}; try again when it has finished",
+        .path.display()
+    )]
     Busy {
         /// The lock file.
         path: PathBuf,
@@ -190,7 +245,10 @@ pub enum WalletError {
         seconds: u64,
     },
     /// The file now contains a different wallet from the one that was opened.
-    #[error("{} was replaced by another wallet while it was open; restart to use that one", .path.display())]
+    #[error(
+        "{} was replaced by another wallet while it was open; restart to use that one",
+        .path.display()
+    )]
     Replaced {
         /// The file.
         path: PathBuf,
@@ -262,7 +320,8 @@ pub enum PaymentError {
     /// The fee is so high that it is probably a mistake; see
     /// [`ABSURD_FEE`](super::spend::tx_builder::ABSURD_FEE).
     #[error(
-        "the fee would be {fee} for an amount of {amount}; lower the fee rate, or raise the node's limit with `up --max-tx-fee`"
+        "the fee would be {fee} for an amount of {amount}; lower the fee rate, or raise the \
+         node's limit with `up --max-tx-fee`"
     )]
     AbsurdFee {
         /// The fee.
@@ -272,7 +331,9 @@ pub enum PaymentError {
     },
     /// The transaction would exceed the size limit.
     #[error(
-        "the payment needs at least {inputs} inputs and {outputs} outputs, which is too large for one transaction ({bytes} bytes); split it, or first merge small outputs with `quarry wallet consolidate`"
+        "the payment needs at least {inputs} inputs and {outputs} outputs, which is too large \
+         for one transaction ({bytes} bytes); split it, or first merge small outputs with \
+         `quarry wallet consolidate`"
     )]
     TooLarge {
         /// Size in bytes.

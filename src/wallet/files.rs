@@ -1,4 +1,9 @@
 //! Keeps a wallet's file, journal and history together when it is created, restored or used.
+//!
+//! The journal and the history are append-only files beside the wallet file. They record the
+//! wallet's transactions and its *payment IDs*, the idempotency keys that keep a repeated request
+//! from paying twice. One wallet can be restored under several names in a data directory, each with
+//! its own three files. Here, `id` is always the *wallet ID*, which all those copies share.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -39,8 +44,9 @@ pub(super) fn check_vacant(lock: &WriteLock, id: &PubkeyHash) -> Result<(), Wall
     Err(WalletError::Leftovers { path, files })
 }
 
-/// Gives the wallet `id`, which is about to be restored at the path of `lock`, the payment IDs that it has
-/// under other names in the data directory.
+/// Copies payment IDs into the journal of the wallet `id`, which is about to be restored at the
+/// path of `lock`. They come from every journal of the same wallet in the data directory, even one
+/// whose wallet file has been deleted.
 pub(super) fn adopt_ids(
     lock: &WriteLock,
     id: PubkeyHash,
@@ -48,6 +54,7 @@ pub(super) fn adopt_ids(
 ) -> Result<(), WalletError> {
     let listings = [data_dir, &wallets_dir(data_dir)].map(fs::read_dir);
     let mut journal = Journal::open(lock.path(), id)?;
+    // Skip a directory that cannot be listed: `wallets/` need not exist.
     for listing in listings.into_iter().filter_map(Result::ok) {
         for entry in listing.flatten() {
             let path = entry.path();
@@ -62,15 +69,16 @@ pub(super) fn adopt_ids(
     journal.save(lock)
 }
 
-/// Gives the wallet `id`, which is about to be restored at the path of `lock`, the transactions that it has
-/// abandoned under other names in the data directory. `backup` is the journal of the backup.
+/// Marks as abandoned, in the wallet `id` that is about to be restored at the path of `lock`, the
+/// transactions that it has abandoned under its other names in the data directory. Otherwise the
+/// restored wallet would broadcast them again. `backup` is the journal of the backup.
 pub(super) fn adopt_abandoned(
     lock: &WriteLock,
     id: PubkeyHash,
     data_dir: &Path,
     backup: &Journal,
 ) -> Result<(), WalletError> {
-    // Unlike a journal, a history never drops an abandoned transaction.
+    // Read the histories, because a journal drops its abandoned transactions when it is compacted.
     let mut abandoned: BTreeMap<ChainId, Vec<TxRecord>> = BTreeMap::new();
     for path in paths_of_wallet(data_dir, id) {
         for ((chain, _), record) in History::new(&path, id).abandoned()? {
@@ -82,7 +90,8 @@ pub(super) fn adopt_abandoned(
     for (chain, mut records) in abandoned {
         records.sort_by_key(|record| record.seen);
         History::new(lock.path(), id).append(lock, chain, &records)?;
-        // A load applies the journal after the history, so the journal must agree.
+        // A node that loads the wallet applies the journal after the history. If the backup's
+        // journal has one of these transactions, it must therefore be marked there too.
         let in_backup: Vec<Outgoing> = records
             .iter()
             .filter_map(|record| backup.sent().get(&chain, &record.tx.txid()).cloned())
@@ -104,6 +113,7 @@ pub(super) fn paths_of_wallet(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
     paths
 }
 
+/// Returns whether `path` is a readable file whose first bytes contain the wallet ID `id`.
 fn is_file_of_wallet(path: &Path, id: PubkeyHash) -> bool {
     if !path.is_file() {
         return false;
@@ -119,7 +129,8 @@ pub(super) fn has_id(bytes: &[u8], id: PubkeyHash) -> bool {
     bytes.windows(text.len()).any(|window| window == text.as_bytes())
 }
 
-/// Fails if one of the three files is mounted by itself, and so lies apart from the others.
+/// Fails if the wallet file, its journal or its history is itself a mount point, as when a
+/// container mounts a single file. The other two files would then not be stored with it.
 pub fn check_mounts(wallet: &Path) -> Result<(), WalletError> {
     match data_files(wallet).into_iter().find(|file| is_mount_point(file)) {
         Some(path) => Err(WalletError::Mounted { path }),

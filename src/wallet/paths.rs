@@ -26,13 +26,16 @@ const ESCAPED_SLASH: &str = "%2F";
 /// Maximum length of a wallet name, in bytes.
 const MAX_NAME: usize = 64;
 
-/// The stamps of a wallet's file, journal and history.
+/// File system metadata of a wallet's file, journal and history, for detecting changes. A missing
+/// file has `None`.
 pub(crate) type WalletStamp = [Option<FileStamp>; 3];
 
 /// A wallet name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid wallet name: use 1 to {MAX_NAME} ASCII letters, digits, spaces, '.', '_', '-' and '/', starting with a letter or digit; no part between slashes may be empty, '.' or '..'"
+    "invalid wallet name: use 1 to {MAX_NAME} ASCII letters, digits, spaces, '.', '_', '-' \
+     and '/', starting with a letter or digit; no part between slashes may be empty, '.' \
+     or '..'"
 )]
 pub struct WalletNameError;
 
@@ -51,10 +54,12 @@ pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameErr
     }
 }
 
-/// Returns the name that a user means by `typed`. Older releases kept the blanks at the end of a name,
-/// so the blanks are kept if a wallet with that name exists.
+/// Returns the wallet name that a user means by `typed`, which is normally `typed` without the
+/// white space around it. Older releases allowed a name to end in spaces, so the spaces are kept if
+/// a wallet with exactly that name exists.
 pub fn resolve_wallet_name<'a>(data_dir: &Path, typed: &'a str) -> &'a str {
     let trimmed = input::trim(typed);
+    // Despite its name, `secret` only removes a byte order mark and a line ending.
     let with_blanks = input::secret(typed);
     if with_blanks == trimmed {
         return trimmed;

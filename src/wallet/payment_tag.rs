@@ -1,6 +1,10 @@
 //! The tag by which any copy of a wallet recognizes the transaction that was sent for a payment ID
 //! (decision 44 in `docs/dev/decisions`).
 //!
+//! A *payment ID* is the idempotency key that a client passes with a payment, so that repeating the
+//! request does not pay twice. With the tag, this works even for a wallet that was restored from
+//! its recovery phrase and has no record of the ID.
+//!
 //! A tag is a keyed hash of the ID, in the fields of a transaction that no rule constrains: a lock
 //! time in the past, and sequence numbers that disable relative lock times. The derivation must
 //! never change, because chains store the tags.
@@ -36,13 +40,16 @@ pub struct PaymentTag {
 pub(crate) enum TagMatch {
     /// All 59 bits match. In practice, no other ID has the same tag.
     Full,
-    /// The lock time matches, and the transaction's sequence number carries no tag. In a large
-    /// wallet, the payment of another ID can have the same lock time.
+    /// The lock time matches, and the transaction's sequence number carries no tag. This is weak
+    /// evidence: in a large wallet, two IDs can yield the same lock time.
     LockTime,
+    /// The transaction has no tag, or a different one.
     None,
 }
 
 impl PaymentTag {
+    /// Derives the tag of the payment ID `id`. The hash is keyed with the wallet's account `xpub`,
+    /// so that third parties cannot link a transaction to its ID.
     pub(super) fn derive(xpub: &str, chain: ChainId, id: &str) -> Self {
         let mut mac = Hmac::<Sha256>::new_from_slice(xpub.as_bytes())
             .expect("HMAC accepts a key of any length");
@@ -93,6 +100,7 @@ impl PaymentTag {
         }
     }
 
+    /// Returns how much of this tag `tx` carries.
     pub(crate) fn compare(self, tx: &Transaction) -> TagMatch {
         match Self::of(tx) {
             Some(carried) if carried.lock_time != self.lock_time => TagMatch::None,
@@ -103,6 +111,7 @@ impl PaymentTag {
     }
 }
 
+/// Reduces `value` to a number in `range`.
 fn map_into(value: u32, range: Range<u32>) -> u32 {
     range.start + value % (range.end - range.start)
 }

@@ -35,10 +35,12 @@ pub fn transaction(
 
 /// Shorthands for tests with one network.
 impl Wallet {
+    /// Reveals the next receiving address.
     pub fn draw(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
         self.new_address(ChainId::ZERO, coin_type, Branch::External)
     }
 
+    /// Reveals the next change address.
     pub fn draw_change(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
         self.new_address(ChainId::ZERO, coin_type, Branch::Change)
     }

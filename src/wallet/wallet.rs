@@ -1,6 +1,11 @@
 //! The [`Wallet`] handle: creating, opening, backing up and modifying a wallet file that several
 //! processes may share.
 //!
+//! A wallet has three files: the *wallet file* with its keys, the *journal* of its outgoing
+//! transactions and newest addresses, and the *history* of all its transactions. The *wallet ID* is
+//! the hash of the master public key, so all copies of a wallet have the same one. A *payment ID*
+//! is a client's idempotency key for a payment.
+//!
 //! Every modification takes the write lock, reloads other processes' changes, writes, and only then
 //! updates the in-memory state. Two processes therefore never reveal the same address, and a failed
 //! write changes nothing.
@@ -35,7 +40,9 @@ use super::persist::journal::Journal;
 /// Secrets are zeroized when the wallet is locked or dropped, and never appear in `Debug` output or
 /// errors.
 pub struct Wallet {
+    /// The path of the wallet file.
     pub(super) path: PathBuf,
+    /// The content of the wallet file, plus the addresses that so far only the journal records.
     pub(super) file: WalletFile,
     /// The location of each address in `file`.
     pub(super) address_index: AddressIndex,
@@ -43,6 +50,7 @@ pub struct Wallet {
     pub(super) journal: Journal,
     /// Number of changes to the set of descriptors since the wallet was opened.
     key_changes: u64,
+    /// The secrets, or `None` if the wallet is locked or watch-only.
     pub(super) unlocked: Option<Unlocked>,
     /// Addresses already verified against the seed, which later unlocks skip.
     pub(super) verified_addresses: HashSet<PubkeyHash>,
@@ -179,6 +187,7 @@ impl Wallet {
         Self::from_file(path, file, hash, backup.unlocked)
     }
 
+    /// Builds the handle for a wallet file that was just read or written, and replays its journal.
     fn from_file(
         path: &Path,
         file: WalletFile,
@@ -232,8 +241,10 @@ impl Wallet {
         let was_in_use = copy.as_ref().with_added_extension("lock").exists();
         WriteLock::for_backup(copy.as_ref(), |lock| {
             check_vacant(lock, &self.file.id)?;
-            // Remove the records of an earlier backup: they are outdated, and would win in a merge.
-            // Keep those of a wallet that was in use, whose payment IDs may exist nowhere else.
+            // A journal or history may remain at the path. If an earlier backup left them, remove
+            // them: they are outdated, and `copy_to` would prefer their records to ours. If a
+            // wallet that was in use left them, keep them, because its payment IDs may exist
+            // nowhere else.
             if !was_in_use {
                 for leftover in data_files(lock.path()).iter().filter(|file| file.exists()) {
                     std::fs::remove_file(leftover)
@@ -319,7 +330,8 @@ impl Wallet {
         Ok(())
     }
 
-    /// Applies `change` to the wallet file under the write lock. On success the change is durable.
+    /// Applies `change` to the up-to-date wallet file under the write lock. On success the change
+    /// is durable. `change` also gets the secrets, if the wallet is unlocked.
     pub(super) fn modify<T>(
         &mut self,
         change: impl FnOnce(&mut WalletFile, Option<&mut Unlocked>) -> Result<T, WalletError>,
@@ -422,6 +434,7 @@ impl Wallet {
     }
 }
 
+/// Reads and validates a wallet file. Returns its content and the hash of its bytes.
 fn read_wallet_file(path: &Path) -> Result<(WalletFile, FileHash), WalletError> {
     let bytes = io::read(path)?;
     Ok((WalletFile::parse(&bytes, path)?, sha256(&bytes)))

@@ -1,4 +1,4 @@
-//! The stored public keys of a hardened range.
+//! The stored public keys of a hardened range: a descriptor whose path ends in `/*h`.
 //!
 //! A hardened child cannot be derived from an extended public key, but a locked wallet must still
 //! recognize its addresses (Bitcoin Core, `DescriptorCache`).
@@ -15,6 +15,7 @@ use super::{Descriptor, Key};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredKeys", into = "StoredKeys")]
 pub(crate) struct KeyCache {
+    /// The derivation index of the first key.
     first: u32,
     keys: Arc<Vec<PublicKey>>,
 }

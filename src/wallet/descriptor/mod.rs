@@ -61,6 +61,7 @@ pub struct Descriptor {
     key: Key,
 }
 
+/// The argument of a descriptor.
 #[derive(Clone)]
 enum Key {
     /// From `addr(…)` or `raw(…)`: the public key is unknown.
@@ -105,6 +106,7 @@ impl Key {
     }
 }
 
+/// One key, given as a public key in hex or as a WIF private key.
 #[derive(Clone)]
 struct Single {
     origin: Option<KeyOrigin>,
@@ -112,6 +114,7 @@ struct Single {
     secret: Option<SecretKey>,
 }
 
+/// A BIP32 extended key, with the derivation steps that follow it.
 #[derive(Clone)]
 struct Extended {
     origin: Option<KeyOrigin>,
@@ -355,6 +358,7 @@ impl Descriptor {
     #[must_use]
     pub fn to_private_text(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
         let mut text = self.private_body(KeyPrefixes::of(spec))?;
+        // This cannot fail, because `private_body` writes only characters that BIP380 allows.
         let checksum = checksum::of(&text).unwrap_or_default();
         // `private_body` reserved capacity for the checksum, so this does not reallocate.
         text.push('#');
@@ -377,6 +381,7 @@ impl Descriptor {
         parse::parse_body(text, KeyPrefixes::NEUTRAL, NEUTRAL_ADDRESS_VERSION).ok()
     }
 
+    /// Formats the public descriptor without a checksum.
     fn public_body(&self, prefixes: KeyPrefixes, address_version: u8) -> String {
         match &self.key {
             Key::Hash(hash) => format!("addr({})", Address::new(*hash, address_version)),
@@ -395,6 +400,7 @@ impl Descriptor {
         }
     }
 
+    /// Formats the private descriptor without a checksum. Returns `None` if it has no private key.
     fn private_body(&self, prefixes: KeyPrefixes) -> Option<Zeroizing<String>> {
         match &self.key {
             Key::Hash(_) => None,
@@ -453,6 +459,7 @@ impl Extended {
         self.parent.get_or_init(derive).as_ref()
     }
 
+    /// Formats the steps after the key, for example as `/0/*`.
     fn steps_text(&self) -> String {
         let mut text = String::new();
         for step in &self.path {
@@ -476,6 +483,7 @@ fn child_key(parent: &XPub, index: u32) -> Option<PublicKey> {
     public_key(&parent.derive_child(number).ok()?)
 }
 
+/// Formats a key origin, for example as `[d34db33f/44h/0h]`. No origin yields an empty string.
 fn origin_text(origin: Option<&KeyOrigin>) -> String {
     let Some(origin) = origin else {
         return String::new();
@@ -498,7 +506,8 @@ fn private_pkh_text(origin: Option<&KeyOrigin>, key: &str, steps: &str) -> Zeroi
     text
 }
 
-/// Appends `#` and the checksum to a descriptor.
+/// Appends `#` and the checksum to a descriptor. The checksum is empty if `body` has a character
+/// that BIP380 does not allow.
 #[must_use]
 pub fn with_checksum(body: String) -> String {
     let checksum = checksum::of(&body).unwrap_or_default();

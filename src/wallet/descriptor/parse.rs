@@ -1,4 +1,5 @@
-//! Descriptor parsing.
+//! Parses output descriptors (BIP380) for P2PKH: `pkh(KEY)`, `combo(KEY)`, `addr(ADDRESS)` and
+//! `raw(HEX)`. A *hardened range* is a key whose path ends in `/*h`.
 
 use std::collections::HashSet;
 
@@ -30,7 +31,8 @@ pub enum DescriptorError {
     Checksum,
     /// The script function is not supported on this chain.
     #[error(
-        "unsupported descriptor: this chain has only P2PKH outputs; use pkh(KEY), addr(ADDRESS) or raw(HEX)"
+        "unsupported descriptor: this chain has only P2PKH outputs; use pkh(KEY), \
+         addr(ADDRESS) or raw(HEX)"
     )]
     Function,
     /// The address or script is not valid on this network.
@@ -38,7 +40,8 @@ pub enum DescriptorError {
     Address,
     /// The key is not valid on this network.
     #[error(
-        "invalid key: expected a compressed public key, or a private or extended key of this network"
+        "invalid key: expected a compressed public key, or a private or extended key of this \
+         network"
     )]
     Key,
     /// The origin is not `[fingerprint/path]`.
@@ -46,7 +49,8 @@ pub enum DescriptorError {
     Origin,
     /// A path step is not a number below 2^31, or the path is too long.
     #[error(
-        "invalid derivation path: expected at most 255 numbers below 2147483648, each with an optional h"
+        "invalid derivation path: expected at most 255 numbers below 2147483648, each with an \
+         optional h"
     )]
     Path,
     /// A hardened step or range follows a public key.
@@ -115,6 +119,7 @@ fn expand_multipath(text: &str) -> Result<Vec<String>, DescriptorError> {
         return Ok(vec![text.to_owned()]);
     };
     let (list, after) = rest.split_once('>').ok_or(DescriptorError::Multipath)?;
+    // Take one more than the limit, to detect a list that is too long.
     let steps: Vec<&str> = list.split(';').take(MAX_ALTERNATIVES + 1).collect();
     let distinct: HashSet<&str> = steps.iter().copied().collect();
     let is_count_valid = (2..=MAX_ALTERNATIVES).contains(&steps.len());
@@ -157,6 +162,7 @@ pub(super) fn parse_body(
     Ok(Descriptor { key })
 }
 
+/// Parses `[ORIGIN]KEY/STEPS`. The origin is optional, and only an extended key can have steps.
 fn parse_key_expression(text: &str, prefixes: KeyPrefixes) -> Result<Key, DescriptorError> {
     let (origin, text) = match text.strip_prefix('[') {
         None => (None, text),
@@ -187,11 +193,13 @@ fn parse_key_expression(text: &str, prefixes: KeyPrefixes) -> Result<Key, Descri
     Ok(Key::single_private(origin, secret))
 }
 
+/// Parses `FINGERPRINT/PATH`, the text between the brackets of a key origin.
 fn parse_origin(text: &str) -> Result<KeyOrigin, DescriptorError> {
     let mut parts = text.split('/');
     let mut fingerprint = [0; 4];
     hex::decode_to_slice(parts.next().unwrap_or_default(), &mut fingerprint)
         .map_err(|_| DescriptorError::Origin)?;
+    // Take one more than the limit, so that `parse_path` detects a path that is too long.
     let path = parse_path(parts.take(MAX_STEPS + 1))?;
     Ok(KeyOrigin { fingerprint, path })
 }
@@ -204,6 +212,7 @@ fn parse_path<'a>(steps: impl Iterator<Item = &'a str>) -> Result<Vec<u32>, Desc
     Ok(path)
 }
 
+/// Parses a step such as `44h` into a BIP32 child number, whose top bit is set if it is hardened.
 fn parse_step(text: &str) -> Result<u32, DescriptorError> {
     let without_mark = text.strip_suffix(['h', 'H', '\'']);
     let is_hardened = without_mark.is_some();

@@ -1,4 +1,7 @@
 //! A BIP44 account as stored in the wallet file: its xpub and its revealed addresses.
+//!
+//! An address is *revealed* once the wallet has given it out or seen it paid. A *branch* is the
+//! account's sequence of receiving (external) addresses, or that of its change addresses.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -12,11 +15,12 @@ use crate::error::WalletError;
 /// The change branch's gap limit is its address count divided by this, but at least [`GAP_LIMIT`].
 const CHANGE_GAP_DIVISOR: u32 = 64;
 
-/// Returns the gap limit of a branch that has `address_count` addresses.
+/// Returns the gap limit of a branch that has `address_count` addresses: the number of consecutive
+/// unused addresses that discovery must search at least.
 ///
-/// This is also the number of addresses that may be recorded only in the journal before the wallet
-/// file is rewritten. Every payment uses a change address, so with a fixed limit the cost of those
-/// rewrites per payment would grow with the size of the wallet.
+/// This is also the number of addresses that may be recorded only in the wallet's journal before
+/// the wallet file is rewritten. Every payment uses a change address, so with a fixed limit the
+/// cost of those rewrites per payment would grow with the size of the wallet.
 pub(super) fn gap_limit(branch: Branch, address_count: u32) -> u32 {
     match branch {
         Branch::External => GAP_LIMIT,
@@ -31,7 +35,9 @@ pub(crate) struct Account {
     pub(crate) coin_type: u32,
     /// Extended public key of `m/44'/coin_type'/0'`.
     xpub: String,
+    /// The index of the next receiving address to reveal.
     next_external: u32,
+    /// The index of the next change address to reveal.
     next_change: u32,
     /// Revealed addresses of both branches, oldest first.
     pub(crate) addresses: Vec<AddressRecord>,
@@ -45,9 +51,11 @@ pub(crate) struct Account {
 #[serde(deny_unknown_fields)]
 pub(crate) struct AddressRecord {
     pub(crate) hash: PubkeyHash,
+    /// Whether the address is on the change branch.
     change: bool,
+    /// The derivation index within the branch.
     pub(crate) index: u32,
-    /// Unix time in seconds.
+    /// When the address was revealed, in Unix seconds.
     pub(crate) created: u64,
 }
 
@@ -69,6 +77,7 @@ impl Account {
         }
     }
 
+    /// Parses the account's xpub. Returns `None` if it is invalid, which `check` rejects.
     pub(crate) fn public(&self) -> Option<AccountPublic> {
         AccountPublic::parse(&self.xpub)
     }

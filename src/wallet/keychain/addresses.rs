@@ -1,4 +1,8 @@
 //! Looking up the wallet's addresses, and where each derives from.
+//!
+//! An address derives either from the recovery phrase (an HD address) or from an imported
+//! descriptor. It is *revealed* once the wallet has given it out or seen it paid. An imported range
+//! belongs to the wallet as a whole, including its unrevealed addresses.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,9 @@
-//! Finding used addresses that the wallet has not revealed: the lookahead, gap-limit discovery, and
-//! the schedule of a restored wallet's wide searches.
+//! Finding used addresses that this copy of the wallet has not revealed (given out).
+//!
+//! The *lookahead* is the next unrevealed addresses of each branch, which the wallet watches for
+//! payments. *Discovery* scans a branch until it meets a run of unused addresses as long as the gap
+//! limit. A *wide search* is a slow discovery with a far larger gap, which only a wallet restored
+//! from its recovery phrase needs. This file schedules those searches, and the node runs them.
 
 use std::collections::BTreeSet;
 
@@ -33,8 +37,10 @@ struct UsedImport {
 
 impl Wallet {
     /// Returns the next `count` unrevealed addresses of each branch, which another copy of the
-    /// wallet may already have revealed. If the ranges `before` are given, omits the addresses that
-    /// were among the next `count` then.
+    /// wallet may already have revealed.
+    ///
+    /// `before` is the wallet's state at an earlier call with the same `count`. If it is given, the
+    /// addresses that the earlier call covered are left out.
     ///
     /// Imported ranges are excluded, because all their addresses already belong to the wallet.
     pub fn unrevealed(
@@ -51,6 +57,7 @@ impl Wallet {
             let next = account.next(branch);
             let old_end = before.map_or(0, |ranges| ranges.next(branch).saturating_add(count));
             let indexes = next.max(old_end)..next.saturating_add(count);
+            // Derivation fails only for an invalid BIP32 key, whose probability is below 2^-127.
             hashes.extend(account.hashes_in(branch, indexes).unwrap_or_default());
         }
         hashes
@@ -168,6 +175,7 @@ impl Wallet {
 
         let mut used_end = record.next;
         let mut index = record.next;
+        // Scan the whole stored range, and go on until `GAP_LIMIT` addresses in a row are unused.
         while index < INDEX_END && (index < record.end || index - used_end < GAP_LIMIT) {
             let cached = self.address_index.of_import(import, index);
             let Some(hash) = cached.or_else(|| descriptor.hashes(index, index + 1).pop()) else {
@@ -208,6 +216,8 @@ impl Wallet {
     pub fn schedule_wide_search(&mut self, chain: ChainId, height: u32) -> Result<(), WalletError> {
         let previous = self.journal.searches().get(&chain);
         let interval = previous.map_or(FIRST_SEARCH_INTERVAL, |search| search.interval);
+        // A chain with only its genesis block has not been downloaded yet, so the intervals start
+        // over.
         let next_interval = if height == 0 {
             FIRST_SEARCH_INTERVAL
         } else {
@@ -222,6 +232,7 @@ impl Wallet {
     pub(crate) fn needs_wide_search(&self, chain: &ChainId, height: u32) -> bool {
         let searches = self.journal.searches();
         let due_height = searches.get(chain).map_or(FIRST_SEARCH_HEIGHT, |search| search.height);
+        // Only a wallet that was restored from its phrase has a scheduled search on any chain.
         !searches.is_empty() && height >= due_height
     }
 }

@@ -174,6 +174,7 @@ impl EncryptedSecret {
         Err(WalletError::WrongPassphrase)
     }
 
+    /// Decrypts the secret with `passphrase` as it is, without trying any variant.
     fn decrypt_exactly<H: Serialize>(
         &self,
         passphrase: &str,

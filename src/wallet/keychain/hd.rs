@@ -178,7 +178,8 @@ impl BranchPublic {
     /// Derives the public key hash at `index`. Returns `None` for a hardened index.
     pub(crate) fn pubkey_hash(&self, index: u32) -> Option<PubkeyHash> {
         let number = unhardened_child(index).ok()?;
-        // `XPub::derive_child` gives the same key, but has no table of multiples of the generator.
+        // `XPub::derive_child` gives the same key, but is slower: unlike `add_tweak`, it has no
+        // precomputed table of multiples of the generator.
         let parent = self.0.public_key();
         let (tweak, _) = parent.derive_tweak(&self.0.attrs().chain_code, number).ok()?;
         let child = PublicKey::from_point(*parent).add_tweak(tweak)?;
@@ -190,6 +191,7 @@ impl BranchPublic {
         // Key the HMAC once. `derive_tweak` would hash the chain code again for each index.
         let mut parent_hmac = Hmac::<Sha512>::new_from_slice(&self.0.attrs().chain_code).ok()?;
         parent_hmac.update(&self.0.to_bytes());
+        // The tweak of a child is the left half of its HMAC (BIP32, `CKDpub`).
         let tweak_at = |index| {
             let number = unhardened_child(index).ok()?;
             let hash = parent_hmac.clone().chain_update(number.to_bytes()).finalize();

@@ -1,4 +1,8 @@
 //! Importing, listing and extending the wallet's descriptors.
+//!
+//! A *ranged* descriptor ends in `/*` and yields one address per index. The wallet watches a range
+//! of those indexes, and *reveals* (gives out) their addresses in order. A *hardened* range ends in
+//! `/*h`, and can grow only while the wallet is unlocked.
 
 use quarry_core::primitives::PubkeyHash;
 
@@ -173,13 +177,13 @@ impl Wallet {
         coin_type: u32,
         branch: Branch,
     ) -> Result<PubkeyHash, WalletError> {
-        let used_up = |index| WalletError::IndexOutOfRange { what: "address index", found: index };
+        let exhausted_error = |index| WalletError::IndexOutOfRange { what: "address index", found: index };
         // Choose the index under the write lock: another process may have revealed addresses.
         let (import, index) = self.modify(|file, unlocked| {
             let (import, index) =
                 file.next_import(coin_type, branch).ok_or(WalletError::NoActiveDescriptor)?;
             if index >= INDEX_END {
-                return Err(used_up(index));
+                return Err(exhausted_error(index));
             }
             let record = &mut file.imports[import];
             record.mark_used(index + 1, |record| unlocked.as_deref()?.decrypt_import(record));
@@ -189,7 +193,7 @@ impl Wallet {
             }
             Ok((import, index))
         })?;
-        self.address_index.of_import(import, index).ok_or_else(|| used_up(index))
+        self.address_index.of_import(import, index).ok_or_else(|| exhausted_error(index))
     }
 
     /// Returns the addresses appended to a coin type's imported ranges since `before`. Returns
@@ -231,6 +235,8 @@ impl Wallet {
     /// advance the range.
     pub(super) fn is_unrevealed_import(&self, import: usize, index: u32) -> bool {
         self.file.imports.get(import).is_some_and(|record| {
+            // Judge by the record, which avoids parsing the descriptor: an unranged descriptor has
+            // one index and is never active.
             let is_ranged = record.end - record.first > 1 || record.active;
             is_ranged && index >= record.next
         })
@@ -272,6 +278,7 @@ fn add_import(
         return Err(WalletError::ImportRange { max: MAX_IMPORT_RANGE });
     }
 
+    // Only one descriptor can be active for a coin type and branch.
     if import.active {
         for record in records.iter_mut() {
             if record.coin_type == coin_type && record.change == import.change {

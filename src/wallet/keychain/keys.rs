@@ -56,6 +56,8 @@ impl Wallet {
         }
     }
 
+    /// Derives the private key of the address at `location`. Returns `None` if the wallet file has
+    /// no such record, or if an imported descriptor yields no private key.
     fn derive_secret_key(
         &self,
         unlocked: &Unlocked,
@@ -93,6 +95,7 @@ impl Wallet {
         let [purpose, hardened_coin_type, account, branch_number, index] = origin.path[..] else {
             return Ok(None);
         };
+        // Clear the hardened bit. The comparison with the account's path checks that it was set.
         let coin_type = hardened_coin_type % INDEX_END;
         let is_wallet_account = origin.fingerprint == self.fingerprint()
             && [purpose, hardened_coin_type, account] == hd::account_path(coin_type);

@@ -100,7 +100,7 @@ fn plain_words(phrase: &str) -> Zeroizing<String> {
     let normalized = Zeroizing::new(normalized.into_owned());
     let mut text = Zeroizing::new(normalized.to_lowercase());
     text.retain(|c| !is_invisible(c));
-    // This label is copied along with the output of `create-wallet`.
+    // Users may copy the label that `create-wallet` prints before the phrase, so skip it.
     let text = text.split_once("recovery phrase:").map_or(text.as_str(), |(_, rest)| rest);
 
     // Pair each word with the number that precedes it, if any.
@@ -115,8 +115,9 @@ fn plain_words(phrase: &str) -> Zeroizing<String> {
         }
     }
 
-    // A numbered list in several columns is copied row by row. In that order, one phrase in 16
-    // would pass the checksum and restore another wallet.
+    // If the words are numbered from 1 to n, sort them by their numbers. A list in several columns
+    // is copied row by row, which scrambles it. One scrambled phrase in 16 would pass the checksum,
+    // and restore a different wallet.
     let has_number = |wanted| words.iter().any(|(number, _)| *number == Some(wanted));
     let is_numbered_list = (1..=words.len()).all(has_number);
     if is_numbered_list {

@@ -1,12 +1,13 @@
-//! Revealing new addresses.
+//! Revealing new addresses, that is, giving out the next unused address and recording that durably.
 //!
 //! Revealing an HD address usually appends to the journal; the wallet file receives new addresses
 //! in batches. The journal stores only indexes, and addresses are derived from the account xpub, so
 //! editing the journal cannot inject a foreign address. If the journal is lost,
 //! [`Wallet::discover`] recovers the addresses that have received funds.
 //!
-//! All networks of a coin type *draw* their addresses from one sequence. See
-//! [`draws`](crate::persist::draws) for why a network sometimes shares the addresses of another.
+//! All networks of a coin type take their addresses from one sequence. A network *draws* an address
+//! when the wallet gives it out on that network. See [`draws`](crate::persist::draws) for why a
+//! network sometimes shares the addresses of another.
 
 use std::collections::HashSet;
 
@@ -31,8 +32,9 @@ use crate::wallet::Wallet;
 /// room for fewer unused addresses. With a lower limit, even light use of two networks would share
 /// addresses.
 const MAX_SKIPPED: usize = 100;
-/// The most addresses skipped before one that gets a label. This limit is higher, because all
-/// networks show the same labels. The wide search of a restored wallet crosses a gap of this size.
+/// Like `MAX_SKIPPED`, for an address that will get a label. This limit is higher, because all
+/// networks show the same labels, so the label of a shared address would appear on the other
+/// network too. A restored wallet searches far enough to cross a gap of this size.
 const MAX_SKIPPED_FOR_LABEL: usize = 10_000;
 
 /// When a network draws an address that another network has drawn, instead of a new address.
@@ -88,6 +90,10 @@ impl Wallet {
         self.draw_address(chain, coin_type, Branch::Change, Sharing::Never)
     }
 
+    /// Returns a new address for the network `chain`, from the first of these sources that applies:
+    /// an active imported descriptor; another network's address, if `sharing` calls for that; the
+    /// next HD address, recorded in the journal; the next HD address, recorded by rewriting the
+    /// wallet file.
     fn draw_address(
         &mut self,
         chain: ChainId,
@@ -114,10 +120,12 @@ impl Wallet {
         {
             return Ok(hash);
         }
+        // `next_address` takes the write lock itself.
         drop(lock);
 
         let hash = self.next_address(coin_type, branch)?;
-        // The first address is not recorded as drawn by one network, because all of them mine to it.
+        // Record the draw, except at index 0: every network mines to the first address, so it
+        // belongs to no single network.
         if let Some((Source::Phrase { .. }, index @ 1..)) = self.source_of(&hash) {
             let draw = Draw::single(chain, coin_type, branch, index);
             self.modify_journal(|journal, lock| journal.append_drawn(lock, draw))?;
@@ -188,8 +196,9 @@ impl Wallet {
         self.journal.append_revealed(lock, revealed, draw)?;
         self.apply_revealed();
 
-        let newest = self.file.accounts[position].addresses.last();
-        let added = newest.filter(|record| record.branch() == branch && record.index == index);
+        // `apply_revealed` has appended the address to the account, unless its derivation failed.
+        let last_record = self.file.accounts[position].addresses.last();
+        let added = last_record.filter(|record| record.branch() == branch && record.index == index);
         Ok(added.map(|record| record.hash))
     }
 
@@ -218,6 +227,8 @@ impl Wallet {
             };
             let account = &mut self.file.accounts[position];
             let next = account.next(revealed.branch);
+            // Ignore an entry that lies more than a gap limit ahead of the file. Applying it would
+            // derive every address in between, however many that is.
             if revealed.index.saturating_sub(next) > gap_limit(revealed.branch, next) {
                 continue;
             }

@@ -23,7 +23,9 @@ const IMPORT_KEY_DOMAIN: &[u8] = b"quarry wallet, imported keys";
 
 /// The secrets of an unlocked wallet. Each field is zeroized on drop.
 pub(crate) struct Unlocked {
+    /// The entropy that the recovery phrase encodes.
     pub(crate) entropy: Entropy,
+    /// The BIP39 seed, from which all HD keys derive.
     seed: Zeroizing<[u8; SEED_BYTES]>,
     /// The account keys derived so far, by coin type.
     accounts: BTreeMap<u32, AccountKey>,
@@ -37,6 +39,7 @@ pub(crate) fn store_secret(
     passphrase: Option<&str>,
     kdf: KdfParams,
 ) -> Result<(), WalletError> {
+    // `input::secret` removes a byte order mark and a line ending, which a user cannot see.
     match passphrase.map(input::secret) {
         None => {
             file.phrase = Some(SecretText(entropy.phrase()));
@@ -66,7 +69,8 @@ pub(crate) fn load_plain_secret(
     let entropy = Entropy::from_phrase(phrase)
         .map_err(|error| WalletError::corrupt(path, format!("invalid recovery phrase: {error}")))?;
     let mut unlocked = Unlocked::new(entropy);
-    unlocked.check(file, path, |_| false)?;
+    let needs_check = |_: &PubkeyHash| false;
+    unlocked.check(file, path, needs_check)?;
     Ok(Some(unlocked))
 }
 

@@ -1,4 +1,8 @@
 //! The wallet's transaction history, and resetting it when a chain is rolled back or replaced.
+//!
+//! The *history* is the wallet's append-only file of all its transactions, in which a later record
+//! of a transaction replaces an earlier one. The *journal* is a second file, with the outgoing
+//! transactions and their idempotency keys. A reset must change both.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -12,6 +16,7 @@ use crate::tx_store::TxRecord;
 use crate::wallet::Wallet;
 
 impl Wallet {
+    /// Returns a handle for the history file, without opening it.
     pub(crate) fn history_file(&self) -> History {
         History::new(&self.path, self.file.id)
     }
@@ -86,8 +91,9 @@ impl Wallet {
         self.journal.replace_chain(&lock, chain, saved_journal, forgets_ids)
     }
 
-    /// Abandons every payment on a chain, until it confirms again. No node may have the wallet loaded
-    /// on that chain.
+    /// Marks all transactions of a chain except coinbases as abandoned, so that the wallet does not
+    /// rebroadcast them. One that confirms again counts as usual. No node may have the wallet
+    /// loaded on that chain.
     pub fn abandon_all(&mut self, chain: ChainId) -> Result<(), WalletError> {
         let mut latest_records = BTreeMap::new();
         for entry in self.history(chain, 0)? {

@@ -1,4 +1,6 @@
-//! The wallet's outgoing transactions and their idempotency keys, which the journal records.
+//! The wallet's outgoing transactions and their idempotency keys (payment IDs), which keep a
+//! repeated request from paying twice. Both are recorded in the *journal*, an append-only file
+//! beside the wallet file.
 //!
 //! One wallet can be restored under several names in a data directory. Each name has its own
 //! journal, so idempotency keys and abandoned transactions are copied between them.
@@ -33,6 +35,7 @@ impl Wallet {
         self.journal.sent().get(chain, txid)
     }
 
+    /// Returns the idempotency keys of all chains.
     pub(crate) const fn payment_ids(&self) -> &PaymentIds {
         self.journal.ids()
     }
@@ -81,8 +84,9 @@ impl Wallet {
         self.modify_journal(|journal, lock| journal.add(lock, chain, sent, key, is_settled))
     }
 
-    /// Drops the settled transactions from the journal, if there are enough to justify a rewrite.
-    /// The caller must have appended them to the history.
+    /// Drops the transactions for which `is_settled` returns `true` from the journal, if there are
+    /// enough to justify a rewrite. The caller must have appended them to the wallet's history
+    /// file, which is fsynced first.
     pub(crate) fn prune_outgoing(
         &mut self,
         chain: ChainId,

@@ -54,6 +54,7 @@ impl DerivedHashes {
 /// The locations of all addresses in a wallet file.
 #[derive(Debug, Default)]
 pub(crate) struct AddressIndex {
+    /// The location of each address, or the newest one if it has several.
     by_hash: HashMap<PubkeyHash, AddressLocation>,
     /// Further locations of addresses that have several, oldest first. For example, a key can be
     /// imported once per coin type.
@@ -87,6 +88,7 @@ impl AddressIndex {
         locations
     }
 
+    /// Returns the location of an address. If it has several, returns the one inserted last.
     pub(crate) fn get(&self, hash: &PubkeyHash) -> Option<AddressLocation> {
         self.by_hash.get(hash).copied()
     }
@@ -109,6 +111,7 @@ impl AddressIndex {
         self.by_hash.len() + self.others.values().map(Vec::len).sum::<usize>()
     }
 
+    /// Iterates over all locations in no particular order. An address can occur more than once.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&PubkeyHash, &AddressLocation)> {
         let others = self
             .others

@@ -1,4 +1,5 @@
-//! Which network has drawn which address, as replayed from the journal.
+//! Records which network has *drawn* which address, that is, on which network the wallet has given
+//! the address out. The records are replayed from the wallet's journal.
 //!
 //! All networks of a coin type share one sequence of addresses. On one chain, the addresses of the
 //! other networks look unused, and a long run of them would stop gap-limit discovery. A network
@@ -44,8 +45,8 @@ type IndexesByNetwork = BTreeMap<ChainId, BTreeSet<u32>>;
 
 /// All draws of a wallet.
 ///
-/// An address that discovery or an earlier release has revealed may be in use on any network. Such
-/// an address is not listed here, so it is never drawn again.
+/// An address that was found by discovery, or revealed by a release that recorded no draws, may be
+/// in use on any network. It is not listed here, so `skipped` never offers it to a network.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Draws {
     /// The key is the coin type and the branch.

@@ -150,12 +150,14 @@ impl WalletFile {
         }
     }
 
+    /// Returns the fields that the encryption of the secret authenticates.
     pub(crate) fn header(&self) -> Header {
         Header { format: FORMAT, version: ENCRYPTION_VERSION, created: self.created, id: self.id }
     }
 
     /// Returns whether another revision of this file has the same accounts and imported
-    /// descriptors, ignoring their index ranges.
+    /// descriptors, ignoring their index ranges. Accounts are only ever added, so comparing their
+    /// number is enough.
     pub(crate) fn has_keys_of(&self, other: &Self) -> bool {
         fn identity(import: &ImportRecord) -> (u32, &str) {
             (import.coin_type, &import.descriptor)
@@ -172,7 +174,8 @@ impl WalletFile {
             .all(|theirs| self.imports.iter().any(|ours| ours.descriptor == theirs.descriptor))
     }
 
-    /// Returns what a snapshot needs of this file: its ID, and the locked coins.
+    /// Returns a watch-only copy for a chain snapshot, with only the wallet ID, the creation time
+    /// and the locked coins.
     pub(crate) fn without_keys(&self) -> Self {
         Self {
             watch_only: true,
@@ -308,6 +311,8 @@ impl WalletFile {
         let corrupt = |what: &str| WalletError::corrupt(path, what);
         for import in &self.imports {
             import.check().map_err(|what| corrupt(&what))?;
+            // A watch-only wallet must have no private descriptor, and any other wallet must have
+            // one for every import.
             if import.secret.is_some() == self.watch_only {
                 return Err(corrupt("it mixes descriptors with and without private keys"));
             }
@@ -361,7 +366,7 @@ impl WalletFile {
 
     /// Checks that the unencrypted keys derive from the seed, to detect addresses injected by an
     /// attacker. Covers every account xpub, and the addresses selected by `is_new` (about 0.1 ms
-    /// each).
+    /// each). `key_of` returns the account key that the seed yields for a coin type.
     pub(crate) fn check_accounts<'a>(
         &self,
         path: &Path,

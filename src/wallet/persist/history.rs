@@ -8,9 +8,10 @@
 //!
 //! # Invariants
 //! - [Lines](super::lines) have the journal's format, and are appended under the wallet's write lock.
-//! - The file is fsynced only for an abandoned transaction, a checkpoint or a client's cursor, and
-//!   before the journal is pruned. Any other record that a power loss removes is written again, if
-//!   the chain, the mempool or the journal still has its transaction.
+//! - The file is fsynced only when a transaction is abandoned, when a checkpoint or a client's
+//!   cursor is about to refer to a position in it, and before the journal is pruned. Any other
+//!   record that a power loss removes is written again, if the chain, the mempool or the journal
+//!   still has its transaction.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{File, OpenOptions};
@@ -40,9 +41,12 @@ pub(crate) struct Line {
     pub(crate) chain: ChainId,
     /// The transaction in hex.
     tx: String,
+    /// When the wallet first saw the transaction, in Unix seconds.
     seen: u64,
+    /// Whether the wallet has given up rebroadcasting the transaction.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     abandoned: bool,
+    /// Confirmed double spends of the transaction's inputs, or of its ancestors' inputs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     conflicts: Vec<BlockConflict>,
 }
@@ -51,6 +55,7 @@ impl Line {
     /// Returns the line marked as abandoned if its transaction is one of `txids`, and otherwise
     /// `None`.
     pub(crate) fn abandon_among(mut self, txids: &HashSet<Txid>) -> Option<Self> {
+        // Avoid decoding the transaction.
         if txids.is_empty() {
             return None;
         }
@@ -111,6 +116,7 @@ impl History {
                 Err(source) => return Some(Err(io::io_error("read", &self.path, source))),
             };
             let start = offset;
+            // `split` has removed the line's newline.
             offset += bytes.len() as u64 + 1;
             if let Some(line) = parse_line::<Line>(&self.wallet, &bytes) {
                 return Some(Ok((start, line)));
@@ -146,7 +152,7 @@ impl History {
         Ok(abandoned)
     }
 
-    /// Returns the size of the file in bytes.
+    /// Returns the size of the file in bytes, or 0 if it is missing or cannot be examined.
     pub(crate) fn size(&self) -> u64 {
         self.path.metadata().map_or(0, |metadata| metadata.len())
     }
@@ -162,8 +168,9 @@ impl History {
         Ok(size)
     }
 
-    /// Returns the mark of the file's first `length` bytes, which hashes the wallet ID and the last
-    /// [`MARKED_BYTES`] of them.
+    /// Returns a fingerprint of the file's first `length` bytes, by which a reader can later tell
+    /// whether the file was replaced. It hashes the wallet ID and the last `MARKED_BYTES` of that
+    /// part.
     pub(crate) fn mark(&self, length: u64) -> Result<HistoryMark, WalletError> {
         let start = length.saturating_sub(MARKED_BYTES);
         let mut bytes = self.wallet.as_bytes().to_vec();
@@ -175,6 +182,7 @@ impl History {
         Ok(HistoryMark { length, digest: sha256(&bytes) })
     }
 
+    /// Opens the file for reading from `offset`. Returns `None` if it does not exist.
     fn open_at(&self, offset: u64) -> Result<Option<File>, WalletError> {
         let Some(mut file) = self.open(OpenOptions::new().read(true))? else {
             return Ok(None);
@@ -184,6 +192,9 @@ impl History {
         Ok(Some(file))
     }
 
+    /// Appends the records of a chain, creating the file if needed. An existing file is fsynced
+    /// only if one of the transactions is abandoned, which the chain and the mempool could not tell
+    /// again.
     pub(crate) fn append(
         &self,
         _: &WriteLock,

@@ -1,4 +1,7 @@
 //! An imported descriptor and its range, as stored in the wallet file.
+//!
+//! A *hardened range* is a descriptor that ends in `/*h`. Its public keys can be derived only from
+//! the private key, so the record caches them for the time in which the wallet is locked.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +22,10 @@ pub(crate) struct ImportRecord {
     /// The private descriptor, encrypted under a key derived from the seed, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<String>,
-    /// The wallet owns the indexes `first..end`; see also [`UNRANGED`].
+    /// The first derivation index that the wallet watches. An unranged descriptor has the range
+    /// `UNRANGED`.
     pub(crate) first: u32,
+    /// The index after the last one that the wallet watches.
     pub(crate) end: u32,
     /// The next index to reveal.
     pub(crate) next: u32,
@@ -49,6 +54,7 @@ impl ImportRecord {
     ) {
         let next = self.next.max(next);
         let end = self.end.max(next.saturating_add(GAP_LIMIT).min(INDEX_END));
+        // Only a hardened range has cached keys. Any other range can grow without the private key.
         if self.cache.is_empty() {
             self.end = end;
         } else if end > self.end

@@ -40,7 +40,8 @@ const LOCK_PAUSE: Duration = Duration::from_millis(1);
 const READ_TRIES: u32 = 16;
 /// The bits of a file's mode that hold its permissions, as opposed to its type.
 const PERMISSION_BITS: u32 = 0o7777;
-/// Permission bits of the group, which must be clear unless it is a pod's `fsGroup`.
+/// Permission bits of the group. They must be clear, unless the group is the `fsGroup` of a
+/// Kubernetes pod, to which Kubernetes itself grants access.
 const GROUP_BITS: u32 = 0o070;
 /// Permission bits of all other users, which must always be clear.
 const OTHER_BITS: u32 = 0o007;
@@ -77,7 +78,7 @@ impl FileStamp {
     }
 }
 
-/// Reads the whole file.
+/// Reads a whole wallet file, with the checks of `open_checked`. Fails if it is too large.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
     let (file, metadata) = open_checked(path, OpenOptions::new().read(true))?;
     read_bounded(&file, metadata.len(), path)
@@ -120,6 +121,7 @@ pub(crate) fn open_checked(
         check_private(&opened, path)?;
         return Ok((file, opened));
     }
+    // Every attempt opened a file other than the one it had checked, as it would through a link.
     Err(WalletError::Symlink { path: path.to_owned() })
 }
 
@@ -134,10 +136,14 @@ fn check_private(metadata: &Metadata, path: &Path) -> Result<(), WalletError> {
     Ok(())
 }
 
+/// Reads `file`, whose expected length is `len`. Fails if it exceeds `MAX_FILE_BYTES`.
 fn read_bounded(file: &File, len: u64, path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
     let too_large = || WalletError::corrupt(path, format!("it is larger than {MAX_FILE_MIB} MiB"));
     let expected_len = usize::try_from(len.min(MAX_FILE_BYTES)).map_err(|_| too_large())?;
+    // The spare byte lets the read find the end of the file without a reallocation, which would
+    // leave an unwiped copy of the secrets.
     let mut bytes = Zeroizing::new(Vec::with_capacity(expected_len.saturating_add(1)));
+    // Read one byte past the limit, to detect a file that exceeds it.
     file.take(MAX_FILE_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|source| io_error("read", path, source))?;
@@ -180,7 +186,10 @@ impl WriteLock {
     }
 
     /// Calls `write` with the lock of `path`, and then deletes the lock file if this call created
-    /// it. That is safe, because a second backup that waits for the same lock finds the path taken.
+    /// it, so that a backup leaves no lock file behind.
+    ///
+    /// Deleting it is safe even while a second backup waits for the same lock: that backup then
+    /// finds that `path` exists, and fails.
     pub(crate) fn for_backup(
         path: &Path,
         write: impl FnOnce(&Self) -> Result<(), WalletError>,
@@ -279,6 +288,7 @@ pub(crate) fn create_parent_dir(path: &Path) -> Result<(), WalletError> {
         .map_err(|source| io_error("create the directory", dir, source))
 }
 
+/// Creates the lock file, or opens the existing one if it is a regular file.
 fn open_lock_file(path: &Path) -> Result<File, WalletError> {
     let created = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path);
     match created {
@@ -322,6 +332,7 @@ pub(crate) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
     WalletError::Io { action, path: path.to_owned(), source }
 }
 
+/// Like `io_error`, but reports a missing file as `WalletError::NotFound`.
 fn io_or_missing(action: &'static str, path: &Path, source: io::Error) -> WalletError {
     if source.kind() == io::ErrorKind::NotFound {
         return WalletError::NotFound { path: path.to_owned() };

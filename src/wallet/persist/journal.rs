@@ -5,9 +5,15 @@
 //! revealed. Replaying the lines in order rebuilds the state. A payment therefore has a constant
 //! cost, and the wallet file does not grow with the transactions sent.
 //!
+//! The journal also records *payment IDs* (the clients' idempotency keys), *draws* (on which
+//! network an address was given out), and when a restored wallet next searches for addresses far
+//! beyond its lookahead. A transaction is *settled* when the wallet no longer needs its journal
+//! record, for example because it is deeply confirmed. The caller decides that.
+//!
 //! The journal holds no private keys. Losing it loses the outgoing transactions recorded nowhere
-//! else, their metadata, and the idempotency keys, of which only the payments' tags remain. The
-//! newest addresses are then revealed again unless they have received funds.
+//! else, their metadata, and the payment IDs. A repeated payment ID can then be recognized only by
+//! the tag in its transaction (see `payment_tag`). The newest addresses are revealed again unless
+//! they have received funds.
 //!
 //! # Invariants
 //! - Each [line](super::lines) holds one [`Entry`]. Corrupt lines and another wallet's lines are
@@ -60,12 +66,13 @@ pub(crate) struct Journal {
     tail: Vec<u8>,
     /// The file size that triggers the next compaction.
     compact_from: u64,
-    /// Set when revealing an address triggered a rewrite. That path cannot identify settled
-    /// transactions, so the next outgoing transaction prunes them.
+    /// Whether the next outgoing transaction must drop the settled transactions. This is set when
+    /// revealing an address compacted the journal, because that code cannot tell which transactions
+    /// are settled.
     prune_pending: bool,
     /// Number of lines skipped as invalid.
     corrupt_lines: u64,
-    /// See [`Journal::take_has_replayed`].
+    /// Whether lines were replayed from the file since the last call of `take_has_replayed`.
     has_replayed: bool,
     state: JournalState,
 }
@@ -94,6 +101,7 @@ impl Journal {
         &self.state.sent
     }
 
+    /// Returns the payment IDs of all chains.
     pub(crate) const fn ids(&self) -> &PaymentIds {
         &self.state.ids
     }
@@ -113,14 +121,17 @@ impl Journal {
         self.state.revealed.retain(is_missing);
     }
 
+    /// Returns the record of which network has given out which addresses.
     pub(crate) const fn draws(&self) -> &Draws {
         &self.state.draws
     }
 
+    /// Returns when each chain's next wide search for addresses is due.
     pub(crate) const fn searches(&self) -> &BTreeMap<ChainId, NextSearch> {
         &self.state.searches
     }
 
+    /// Records when a chain's next wide search for addresses is due.
     pub(crate) fn append_search(
         &mut self,
         lock: &WriteLock,
@@ -146,7 +157,8 @@ impl Journal {
         self.append(lock, vec![Entry::Revealed(revealed), Entry::Drawn(draw)])
     }
 
-    /// Rewrites the journal if compaction is due. The next outgoing transaction then prunes it.
+    /// Rewrites the journal if compaction is due. This keeps the settled transactions, and leaves
+    /// it to the next outgoing transaction to drop them.
     fn compact_if_due(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
         if self.offset >= self.compact_from {
             self.rewrite(lock)?;
@@ -172,7 +184,9 @@ impl Journal {
         };
         match on_disk {
             Some(on_disk) if is_same_file && on_disk.len() == self.offset => return Ok(()),
+            // Another writer has appended to the file.
             Some(_) if is_same_file => {}
+            // The file is new, or was replaced or overwritten.
             Some(_) => {
                 let (file, metadata) = io::open_checked(&self.path, OpenOptions::new().read(true))?;
                 self.reset();
@@ -195,6 +209,8 @@ impl Journal {
     /// Records that the state now covers the file up to `offset`.
     fn advance_to(&mut self, offset: u64) {
         self.offset = offset;
+        // If the tail cannot be read, the next `refresh` sees a mismatch and replays the whole
+        // file.
         self.tail = self.read_tail().unwrap_or_default();
     }
 
@@ -206,6 +222,7 @@ impl Journal {
         self.corrupt_lines = 0;
     }
 
+    /// Applies the complete lines after `offset` to the state, and counts the invalid ones.
     fn replay(&mut self) -> Result<(), WalletError> {
         let Some(file) = &self.file else {
             return Ok(());
@@ -237,7 +254,8 @@ impl Journal {
             log::warn!(
                 file = %self.path.display(),
                 lines = skipped,
-                "skipped wallet journal lines that are corrupt or belong to another wallet; unconfirmed transactions or recent addresses may be missing"
+                "skipped wallet journal lines that are corrupt or belong to another wallet; \
+                 unconfirmed transactions or recent addresses may be missing"
             );
         }
         Ok(())
@@ -347,7 +365,7 @@ impl Journal {
         std::mem::replace(&mut self.has_replayed, false)
     }
 
-    /// Appends the idempotency key of a payment that was recognized by its tag.
+    /// Appends a payment ID whose transaction already exists, and was recognized by its tag.
     pub(crate) fn add_id(&mut self, lock: &WriteLock, key: PaymentId) -> Result<(), WalletError> {
         self.append(lock, vec![Entry::Keyed { key, sent: None }])
     }
@@ -389,6 +407,8 @@ impl Journal {
         result
     }
 
+    /// Writes and fsyncs `entries`, then applies them to the state. The caller must have refreshed
+    /// the journal under `lock`: any bytes after `offset` are taken for a torn line.
     fn append(&mut self, lock: &WriteLock, entries: Vec<Entry>) -> Result<(), WalletError> {
         if entries.is_empty() {
             return Ok(());
@@ -441,7 +461,7 @@ impl Journal {
         self.rewrite(lock)
     }
 
-    /// Appends the idempotency key `id`, if only `other` has it.
+    /// Copies the payment ID `id` from the journal `other`, if that has it and this one does not.
     pub(crate) fn adopt_id(
         &mut self,
         lock: &WriteLock,

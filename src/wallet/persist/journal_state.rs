@@ -1,4 +1,8 @@
 //! The entries of the wallet journal, and the state that results from replaying them.
+//!
+//! The *journal* is the wallet's append-only file of frequent changes. In this file, `key` and `id`
+//! both refer to the idempotency key that a client passes with a payment, never to a cryptographic
+//! key. A *draw* records on which network an address was given out.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +25,8 @@ pub(crate) struct RevealedAddress {
     pub(crate) created: u64,
 }
 
-/// The next wide search for addresses on a chain.
+/// When the next wide search is due on a chain. A wallet that was restored from its phrase repeats
+/// this search for used addresses far beyond its lookahead.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct NextSearch {
     pub(crate) chain: ChainId,
@@ -37,14 +42,15 @@ pub(crate) struct NextSearch {
 pub(super) enum Entry {
     /// Adds or updates an outgoing transaction.
     Sent(OutgoingRecord),
-    /// Adds an idempotency key. A new payment is in the same line, so a crash leaves both or neither.
+    /// Adds an idempotency key. If the key belongs to a new payment, `sent` holds its transaction.
+    /// The two share one line, so that a crash cannot record one without the other.
     Keyed {
         key: PaymentId,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sent: Option<OutgoingRecord>,
     },
-    /// An idempotency key that a reset freed in a journal of version 3. The key now counts as used,
-    /// and this entry is no longer written.
+    /// An idempotency key that a chain reset made available again. Only older releases wrote this
+    /// entry. Replaying it now records the key as used.
     Freed(PaymentId),
     /// Marks an outgoing transaction as abandoned.
     Abandoned { chain: ChainId, txid: Txid },
@@ -63,16 +69,19 @@ pub(super) enum Entry {
 /// The result of replaying the journal.
 #[derive(Debug, Default)]
 pub(super) struct JournalState {
+    /// The outgoing transactions of all chains.
     pub(super) sent: OutgoingSet,
+    /// The idempotency keys of all chains.
     pub(super) ids: PaymentIds,
     /// Revealed addresses, oldest first.
     pub(super) revealed: Vec<RevealedAddress>,
     pub(super) draws: Draws,
-    /// Empty unless the wallet was restored from its phrase.
+    /// Each chain's next wide search. Empty unless the wallet was restored from its phrase.
     pub(super) searches: BTreeMap<ChainId, NextSearch>,
 }
 
 impl JournalState {
+    /// Applies one entry. An outgoing transaction that cannot be decoded is ignored.
     pub(super) fn apply(&mut self, entry: Entry) {
         match entry {
             Entry::Sent(record) => {
@@ -177,9 +186,11 @@ impl JournalState {
         self.ids.iter().filter(move |key| key.chain == chain && !is_saved(key))
     }
 
-    /// Returns a copy in which a chain has the transactions and idempotency keys of the backup
-    /// `saved`. Unless `forgets_ids` is set, the chain's later keys stay, and their transactions are
-    /// abandoned.
+    /// Returns a copy in which `chain` has the transactions and idempotency keys of the backup
+    /// `saved`, or none if there is no backup.
+    ///
+    /// Unless `forgets_ids` is set, the keys that the backup lacks are kept as well, so that
+    /// repeating their requests does not pay again. Their transactions are marked as abandoned.
     pub(super) fn rolled_back(
         &self,
         chain: ChainId,

@@ -1,4 +1,4 @@
-//! The line format of the journal and the history.
+//! The line format of a wallet's two append-only files, the journal and the history.
 //!
 //! A line consists of a hex checksum, a space and an entry in JSON. The checksum covers the wallet
 //! ID and the entry, so readers recognize corrupt lines and another wallet's lines.
@@ -56,6 +56,7 @@ pub(crate) fn has_line_of(path: &Path, wallet: &PubkeyHash) -> Result<bool, Wall
     Ok(false)
 }
 
+/// Returns the start of the double SHA-256 of the wallet ID and `json`, in hex.
 fn checksum(wallet: &PubkeyHash, json: &[u8]) -> [u8; CHECKSUM_DIGITS] {
     let hash = sha256d(&[wallet.as_bytes().as_slice(), json].concat());
     let mut digits = [0; CHECKSUM_DIGITS];

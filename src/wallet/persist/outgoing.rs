@@ -1,4 +1,5 @@
-//! The wallet's outgoing transactions: in memory, and as the journal stores them.
+//! The wallet's outgoing transactions: in memory, and as the journal (the wallet's append-only file
+//! of frequent changes) stores them.
 //!
 //! # Invariants
 //! A replaced transaction's `replaced_by` names its replacement for as long as the replacement is
@@ -112,9 +113,12 @@ impl OutgoingRecord {
 /// Outgoing transactions of all chains, indexed by txid.
 #[derive(Debug, Default)]
 pub(crate) struct OutgoingSet {
-    /// Keyed by sequence number, so in the order sent.
+    /// The transactions with their chains, keyed by a counter that preserves the order of
+    /// insertion.
     transactions: BTreeMap<u64, (ChainId, Outgoing)>,
+    /// The key of each transaction in `transactions`.
     sequences: HashMap<(ChainId, Txid), u64>,
+    /// The key that the next new transaction gets.
     next_sequence: u64,
 }
 
@@ -139,7 +143,8 @@ impl OutgoingSet {
         self.transactions.get_mut(sequence).map(|(_, sent)| sent)
     }
 
-    /// Adds a transaction, or updates an existing one without changing the order.
+    /// Adds a transaction, or updates an existing one without changing the order. If it replaces
+    /// another transaction, sets that one's `replaced_by`.
     pub(crate) fn insert(&mut self, chain: ChainId, sent: Outgoing) {
         let txid = sent.txid;
         if let Some(replaced_txid) = sent.replaces
@@ -162,6 +167,8 @@ impl OutgoingSet {
         }
     }
 
+    /// Removes a transaction. If it had replaced another one, that one no longer counts as
+    /// replaced.
     pub(crate) fn remove(&mut self, chain: &ChainId, txid: &Txid) {
         let Some(sequence) = self.sequences.remove(&(*chain, *txid)) else {
             return;

@@ -1,4 +1,7 @@
 //! The idempotency keys of payments, as replayed from the journal. They are never pruned.
+//!
+//! A client passes such a key, also called a payment ID, with a payment request. If it repeats the
+//! request, the wallet finds the key here and does not pay again.
 
 use std::collections::HashMap;
 
@@ -10,11 +13,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PaymentId {
     pub(crate) chain: ChainId,
+    /// The key, as the client wrote it.
     pub(crate) id: String,
     /// A hash of the recipients and their amounts.
     pub(crate) request: String,
+    /// The transaction that was sent for the request.
     pub(crate) txid: Txid,
     pub(crate) fee: Amount,
+    /// The value of the transaction's change output, or zero if it has none.
     pub(crate) change: Amount,
 }
 
@@ -39,6 +45,7 @@ impl PaymentIds {
     pub(crate) fn get(&self, chain: ChainId, id: &str) -> Option<&PaymentId> {
         let positions = self.by_id.get(&(chain, trim(id).to_owned()))?;
         let candidates = positions.iter().filter_map(|position| self.records[*position].as_ref());
+        // `false` sorts first, so this yields the exact match, or else the oldest candidate.
         candidates.min_by_key(|record| record.id != id)
     }
 
@@ -52,8 +59,8 @@ impl PaymentIds {
         self.records[*latest].as_ref()
     }
 
-    /// Adds a key, replacing an earlier key with exactly the same text. Only a journal of version 3
-    /// can repeat a key.
+    /// Adds a key, replacing an earlier key with exactly the same text. A key can repeat only in
+    /// the journal of an older release, in which a chain reset made keys available again.
     pub(super) fn insert(&mut self, record: PaymentId) {
         if let Some(earlier) = self.get(record.chain, &record.id)
             && earlier.id == record.id
@@ -67,6 +74,8 @@ impl PaymentIds {
         self.records.push(Some(record));
     }
 
+    /// Removes the key with which `txid` was sent. Its position stays in `by_id`, where lookups
+    /// skip it.
     pub(super) fn remove(&mut self, chain: ChainId, txid: Txid) {
         if let Some(position) = self.by_txid.remove(&(chain, txid)) {
             self.records[position] = None;

@@ -16,8 +16,8 @@ const OUTPUTS_DOMAIN: u8 = 1;
 
 impl Psbt {
     /// Joins the inputs and outputs of `parts`, shuffled by the random `salt` to hide which
-    /// belonged together. The result has the highest version and the lowest lock time. Signatures
-    /// are dropped, because they signed other transactions.
+    /// belonged together. The result has the highest transaction version and the lowest lock time
+    /// among the parts. Signatures are dropped, because they signed other transactions.
     ///
     /// # Errors
     /// [`PsbtError::Twice`] if two parts share an input, [`PsbtError::Different`] if a

@@ -62,6 +62,7 @@ pub enum PsbtError {
 /// A partially signed transaction.
 #[derive(Debug, Clone)]
 pub struct Psbt {
+    /// The PSBT's fields, in rust-bitcoin's container.
     inner: bitcoin::Psbt,
     /// The unsigned transaction of `inner`, in Quarry's type. It never changes.
     tx: Transaction,

@@ -69,6 +69,7 @@ pub struct InputLocks {
 /// The key-value pairs of one map.
 type Map = BTreeMap<Key, Vec<u8>>;
 
+/// Returns the map key of a field that has a type but no key data.
 const fn key(type_value: u8) -> Key {
     Key { type_value, key: Vec::new() }
 }
@@ -106,6 +107,7 @@ fn write_psbt(global: &Map, rest: &[u8]) -> Vec<u8> {
     bytes
 }
 
+/// Decodes the field of type `field`. Returns `None` if it is absent, and fails if it is invalid.
 fn optional_field<T: Decodable>(map: &Map, field: u8) -> Result<Option<T>, PsbtError> {
     let Some(bytes) = map.get(&key(field)) else {
         return Ok(None);
@@ -288,11 +290,13 @@ impl Psbt {
 
     /// The lock time that applies if no input requires one.
     pub fn fallback_lock_time(&self) -> Option<u32> {
+        // `parse` has already rejected an invalid value.
         optional_field(&self.inner.unknown, GLOBAL_FALLBACK_LOCKTIME).ok()?
     }
 
     /// The flags of `PSBT_GLOBAL_TX_MODIFIABLE`.
     pub fn modifiable(&self) -> Option<u8> {
+        // `parse` has already rejected an invalid value.
         optional_field(&self.inner.unknown, GLOBAL_TX_MODIFIABLE).ok()?
     }
 

@@ -5,9 +5,12 @@
 //! <network>/snapshots/NAME/db              a RocksDB checkpoint; tables are hard links if possible
 //! <network>/snapshots/NAME/mempool.dat     and fees.dat
 //! <network>/snapshots/NAME/wallet.json     and wallets/, as in the data directory, but without keys
-//! <network>/snapshots/.restoring           the name of the snapshot that is being restored, and `FORGET_IDS`
+//! <network>/snapshots/.restoring           the name of the snapshot that is being restored
 //! <network>/snapshots/.scratch             a snapshot that is being written or deleted
 //! ```
+//!
+//! A restore has two steps. `begin_restore` validates the snapshot and writes `.restoring`, and can
+//! run while the chain is open. `finish_restore` replaces the data once the chain is closed.
 //!
 //! # Invariants
 //! - A snapshot appears and disappears by one rename. It never changes, except that a new passphrase
@@ -40,7 +43,8 @@ const MANIFEST: &str = "snapshot.json";
 const DATABASE: &str = "db";
 const MEMPOOL_FILES: [&str; 2] = ["mempool.dat", "fees.dat"];
 const RESTORING: &str = ".restoring";
-/// Follows the name in [`RESTORING`] if the restore deletes the later payment IDs.
+/// Follows the snapshot's name in `.restoring` if the restore also deletes the payment IDs
+/// (idempotency keys) that the wallets have recorded since the snapshot was saved.
 const FORGET_IDS: &str = " forget-ids";
 const SCRATCH: &str = ".scratch";
 
@@ -128,6 +132,7 @@ impl Snapshot {
     }
 }
 
+/// The content of `snapshot.json`. The fields that `Snapshot` also has mean the same here.
 #[derive(Serialize, Deserialize)]
 struct Manifest {
     version: u32,
@@ -182,6 +187,7 @@ impl Snapshots {
         Self { network: network.to_owned(), dir: network.join("snapshots") }
     }
 
+    /// Returns the data directory, which holds the wallets and the network's directory.
     fn data_dir(&self) -> &Path {
         self.network.parent().unwrap_or(&self.network)
     }
@@ -196,6 +202,7 @@ impl Snapshots {
         Ok(Lock { _dir: Some(dir) })
     }
 
+    /// Validates a snapshot name, and returns the path of its directory, which need not exist.
     fn path(&self, name: &str) -> Result<PathBuf> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
@@ -215,6 +222,7 @@ impl Snapshots {
         Ok(path)
     }
 
+    /// Reads a snapshot's manifest. Fails if its format version is not supported.
     fn manifest(&self, name: &str) -> Result<Manifest> {
         let bytes = fs::read(self.existing_path(name)?.join(MANIFEST));
         let manifest = bytes.and_then(|bytes| Ok(serde_json::from_slice::<Manifest>(&bytes)?));
@@ -236,6 +244,7 @@ impl Snapshots {
         for name in files::names(&self.dir)? {
             match self.manifest(&name) {
                 Ok(manifest) => snapshots.push(manifest.describe(&name)),
+                // This entry, such as `.scratch` or a plain file, is not a snapshot.
                 Err(SnapshotError::Name | SnapshotError::NotFound(_)) => {}
                 Err(error) => log::warn!("{error}"),
             }
@@ -269,9 +278,11 @@ impl Snapshots {
         Ok(manifest.describe(name))
     }
 
+    /// Creates the directory `to`, and writes a complete snapshot into it.
     fn write(&self, to: &Path, chain: &ChainReader, mock_time: u64) -> Result<Manifest> {
         create_private_dir(to).map_err(io_error_at(to))?;
-        // The chain comes last: wallets and the mempool catch up with it after a restore.
+        // Copy the chain last. A running node may connect blocks meanwhile, and after a restore the
+        // wallets and the mempool can catch up with a chain that is ahead of them.
         wallets::save(self.data_dir(), to)?;
         for file in MEMPOOL_FILES {
             files::mirror(&self.network.join(file), &to.join(file))?;
@@ -314,6 +325,7 @@ impl Snapshots {
         self.dir.join(RESTORING).exists()
     }
 
+    /// Reads the committed restore from `.restoring`, if there is one.
     fn pending(&self) -> Result<Option<PendingRestore>> {
         if !self.is_restoring() {
             return Ok(None);
@@ -342,7 +354,11 @@ impl Snapshots {
         Ok(manifest)
     }
 
-    /// Checks that a snapshot can be restored, and commits to that. The chain may still be open.
+    /// Checks that a snapshot can be restored, and commits to that by writing `.restoring`. The
+    /// chain may still be open; call `finish_restore` after closing it.
+    ///
+    /// If `forgets_ids` is set, the wallets also drop the payment IDs that the snapshot lacks, so
+    /// that repeating such a payment request pays again.
     pub fn begin_restore(
         &self,
         _: &Lock,

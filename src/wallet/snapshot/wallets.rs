@@ -2,6 +2,9 @@
 //!
 //! A snapshot lays out its copies of the wallets as a data directory does. The copies have no keys,
 //! unless a release up to 0.7.0 saved the snapshot.
+//!
+//! A *payment ID* is the idempotency key of a payment request. A restore keeps the IDs recorded
+//! after the snapshot was saved, unless `forgets_ids` is set.
 
 use std::path::{Path, PathBuf};
 
@@ -75,8 +78,9 @@ pub(super) fn check(
     Ok(warnings)
 }
 
-/// Resets what every wallet knows about the chain. Otherwise wallets would broadcast their later payments
-/// again. Also brings back a deleted wallet whose keys an old snapshot has.
+/// Resets every wallet's transactions and locked coins on this chain to those in the snapshot.
+/// Otherwise the wallets would rebroadcast the payments made since then. Also restores a deleted
+/// wallet, if the snapshot is old enough to have its keys.
 pub(super) fn roll_back(
     data_dir: &Path,
     snapshot: &Path,
