@@ -59,9 +59,9 @@ pub struct RpcContext {
     pub p2p: Option<SocketAddr>,
     /// The explorer's address, if the node serves it.
     pub explorer: Option<SocketAddr>,
-    /// The network controls with which the node was started.
+    /// The allowed peers and the simulated link delays with which the node was started.
     pub controls: Controls,
-    /// The hash rate with which the node was started.
+    /// The limit on the CPU miner's hash rate with which the node was started, if any.
     pub hash_rate: Option<HashRate>,
     /// Restarts the node's components, to restore a snapshot.
     pub restart: Restart,
@@ -75,6 +75,8 @@ struct NodePeers {
 }
 
 impl Peers for NodePeers {
+    /// Whether the node has no peer now, but has known one before. The record of that is in the
+    /// network's data directory, which is the parent of the database directory.
     fn is_cut_off(&self) -> bool {
         let has_peers =
             self.network.as_ref().is_some_and(|network| network.status().borrow().peers > 0);
@@ -131,12 +133,12 @@ impl RpcContext {
         }
     }
 
-    /// Read access to the chain.
+    /// Live read access to the chain. The tip may change between two reads; see `view`.
     pub(crate) fn reader(&self) -> &ChainReader {
         self.chain.reader()
     }
 
-    /// The chain at the current tip.
+    /// A snapshot of the chain at the current tip, for several reads that must agree.
     pub(crate) fn view(&self) -> ChainReader {
         self.reader().view()
     }

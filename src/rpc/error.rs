@@ -130,7 +130,8 @@ impl RpcError {
         Self::not_found(format!("Invalid Bitcoin address: {text} ({error})"))
     }
 
-    /// Converts a wallet error. A failure to build a transaction gets the given `code`.
+    /// Converts the error of a method that spends coins. A failure to build the transaction gets
+    /// the given `code`, because Bitcoin Core's code for it differs between methods.
     pub(crate) fn of_spend(error: service::Error, code: i32) -> Self {
         let is_creation_failure = error.is_creation_failure();
         let error = Self::from(error);
@@ -216,7 +217,8 @@ impl From<WalletError> for RpcError {
                 "Cannot import private keys to a wallet with private keys disabled: {error}"
             ),
             WalletError::ImportWithoutKey => format!(
-                "Cannot import descriptor without private keys to a wallet with private keys enabled: {error}"
+                "Cannot import descriptor without private keys to a wallet with private keys \
+                 enabled: {error}"
             ),
             _ => error.to_string(),
         };

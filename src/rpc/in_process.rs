@@ -17,6 +17,7 @@ use super::{RpcContext, RpcError, methods};
 pub struct InProcess {
     /// The services that the methods use.
     pub context: Arc<RpcContext>,
+    /// The concurrency permit that every handler expects. No other caller competes for it.
     permit: Permit,
     runtime: Runtime,
 }
@@ -33,7 +34,8 @@ impl InProcess {
         })
     }
 
-    /// Calls a method on the wallet `wallet`. Blocking.
+    /// Calls a method as if the request had been sent to `/wallet/NAME`, where `wallet` is the
+    /// name. Blocks until the handler returns.
     pub fn call(&self, wallet: &str, method: &str, params: Value) -> Result<Value, RpcError> {
         let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
         let call = Call {
@@ -46,6 +48,7 @@ impl InProcess {
             raw_json: Cell::new(None),
         };
         let result = (method.run)(&call)?;
+        // A handler with a large result leaves it here as JSON text, and returns null.
         match call.raw_json.take() {
             Some(text) => serde_json::from_str(&text).map_err(RpcError::internal),
             None => Ok(result),

@@ -16,7 +16,9 @@ pub enum ClockChange {
 /// request.
 #[derive(Debug, Clone, Default)]
 pub struct Restart {
+    /// The HTTP servers that hold new requests back during the restart.
     servers: Vec<Server>,
+    /// `None` until a restart is requested.
     request: watch::Sender<Option<ClockChange>>,
 }
 
@@ -26,7 +28,8 @@ impl Restart {
         Self { servers, request: watch::Sender::default() }
     }
 
-    /// Returns false for an RPC server that no node supervises.
+    /// Whether a request would be acted on. It would not for the default value, which is used where
+    /// no node supervises the RPC methods.
     pub(super) const fn is_possible(&self) -> bool {
         !self.servers.is_empty()
     }
@@ -43,7 +46,7 @@ impl Restart {
         let _ = self.request.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// Returns the clock change of the last restart request.
+    /// Returns the clock change of the last restart request, or `Keep` if there has been none.
     pub fn clock(&self) -> ClockChange {
         self.request.borrow().unwrap_or(ClockChange::Keep)
     }

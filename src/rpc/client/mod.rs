@@ -28,7 +28,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum response size. A maximum-size block with all transactions decoded is well below it.
 const MAX_RESPONSE_BYTES: u64 = 256 << 20;
-/// Size of each of a connection's two buffers. A lab keeps connections to hundreds of nodes.
+/// Size of each of a connection's two buffers. It is small because the lab, which runs test
+/// networks, keeps connections to hundreds of nodes.
 const BUFFER_BYTES: usize = 16 << 10;
 /// Maximum characters of a malformed response quoted in an error message.
 const MAX_QUOTED_CHARS: usize = 200;
@@ -42,7 +43,8 @@ pub enum ClientError {
     #[error("no node is running on {}; start one with `quarry up`", .0.display())]
     NotRunning(PathBuf),
     /// `node.json` exists, but nothing listens at the address it names.
-    #[error("cannot connect to {address} (from {}); the node has exited, is starting or stopping, or runs in another container", .file.display())]
+    #[error("cannot connect to {address} (from {}); the node has exited, is starting or stopping, \
+        or runs in another container", .file.display())]
     Stale {
         /// Path of `node.json`.
         file: PathBuf,
@@ -59,7 +61,8 @@ pub enum ClientError {
     },
     /// The node rejected the cookie.
     #[error(
-        "the node at {0} rejected the RPC cookie; check whether another node is listening on that port"
+        "the node at {0} rejected the RPC cookie; check whether another node is listening on that \
+         port"
     )]
     Unauthorized(SocketAddr),
     /// The node address is not a resolvable `HOST:PORT`.
@@ -75,7 +78,8 @@ pub enum ClientError {
     Unreachable(SocketAddr),
     /// The remote node rejected the user name and password.
     #[error(
-        "the node at {0} rejected the user name or password; create credentials with `quarry rpc-auth USER` and pass them to its --rpc-auth"
+        "the node at {0} rejected the user name or password; create credentials with `quarry \
+         rpc-auth USER` and pass them to its --rpc-auth"
     )]
     UnknownUser(SocketAddr),
     /// The node returned a JSON-RPC error.
@@ -123,7 +127,9 @@ pub struct Client {
     agent: ureq::Agent,
     /// The `node.json` that located the node; `None` for a remote node.
     file: Option<PathBuf>,
+    /// The node's addresses. For a remote node, only `rpc` is meaningful.
     node: NodeFile,
+    /// The value of the `Authorization` header.
     authorization: Zeroizing<String>,
     /// URL path of requests: `/` or `/wallet/NAME`.
     path: String,
@@ -275,6 +281,8 @@ impl Client {
         replies.into_iter().map(|reply| self.parse(method, &self.result_of(reply)?)).collect()
     }
 
+    /// Posts a request or a batch, and deserializes the response body. Any HTTP status but 401 is
+    /// ignored, because the body carries the JSON-RPC error.
     fn exchange<T: DeserializeOwned>(
         &self,
         request: &Value,
@@ -310,6 +318,7 @@ impl Client {
         })
     }
 
+    /// Extracts the result or the error from a JSON-RPC response object.
     fn result_of(&self, mut reply: Map<String, Value>) -> Result<Value, ClientError> {
         match reply.remove("error") {
             None | Some(Value::Null) => reply
@@ -330,6 +339,7 @@ impl Client {
         address
     }
 
+    /// The error for a node at whose address nothing listens.
     fn connection_error(&self) -> ClientError {
         let address = self.address();
         match self.file.clone() {
@@ -386,6 +396,8 @@ fn agent() -> ureq::Agent {
         .into()
 }
 
+/// Reads a JSON-RPC `error` object. A malformed object still yields an error: the code defaults to
+/// -1, and the message to the object's JSON text.
 fn rpc_error(error: &Value) -> RpcError {
     let code = error["code"]
         .as_i64()

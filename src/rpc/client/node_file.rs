@@ -29,13 +29,14 @@ impl DirIdentity {
         })
     }
 
-    /// Whether both identify the same directory. Either match suffices, as a copy has neither.
+    /// Whether both identify the same directory. One matching field is enough, because a copy of
+    /// the directory has both another path and another inode.
     fn is_same_directory(&self, other: &Self) -> bool {
         self.path == other.path || (self.inode.is_some() && self.inode == other.inode)
     }
 }
 
-/// The on-disk format.
+/// The on-disk format. `N` is `NodeFile` for reading and `&NodeFile` for writing.
 #[derive(Serialize, Deserialize)]
 struct Content<N> {
     #[serde(flatten)]

@@ -49,7 +49,8 @@ pub(crate) fn parse_amount(text: &str) -> Result<Amount, AmountError> {
     shift_decimal_point(mantissa, exponent).ok_or_else(not_a_number)?.parse()
 }
 
-/// Shifts the decimal point by `digits_right` positions (left if negative).
+/// Shifts the decimal point by `digits_right` positions (left if negative). Returns `None` if
+/// `mantissa` is not a decimal number.
 fn shift_decimal_point(mantissa: &str, digits_right: i32) -> Option<String> {
     let (sign, digits) = match mantissa.strip_prefix('-') {
         Some(digits) => ("-", digits),

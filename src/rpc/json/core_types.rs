@@ -29,7 +29,7 @@ pub(crate) fn difficulty(bits: CompactTarget) -> f64 {
     bits.to_target().map_or(0.0, |target| target.difficulty())
 }
 
-/// The expanded target in hex.
+/// The expanded target in hex; empty if the encoding is invalid.
 pub(crate) fn target(bits: CompactTarget) -> String {
     bits.to_target().map_or_else(|_| String::new(), |target| target.to_string())
 }
@@ -60,6 +60,7 @@ pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> GetB
         target: target(header.bits),
         difficulty: difficulty(header.bits),
         chainwork: info.chainwork,
+        // The count is unknown until the block is downloaded. Bitcoin Core reports 0 then.
         tx_count: info.tx_count.unwrap_or(0) as usize,
         previousblockhash: (height > 0).then_some(header.prev_block),
         nextblockhash: next_height.and_then(|height| reader.hash_at(height)),
@@ -181,7 +182,7 @@ pub(crate) fn raw_transaction(view: &TxView<'_>, address_version: u8) -> GetRawT
 /// Sets the fields that describe the block containing a transaction.
 pub(crate) fn put_block_fields(result: &mut GetRawTransaction, info: &HeaderInfo, tip: &Tip) {
     result.blockhash = Some(info.hash);
-    // For a stale block Bitcoin Core reports 0 here, but -1 in `getblock`.
+    // Clamp the -1 of a stale block: Bitcoin Core reports 0 here, unlike in `getblock`.
     result.confirmations = Some(u64::try_from(confirmations(info, tip)).unwrap_or(0));
     result.time = Some(info.header.time);
     result.blocktime = Some(info.header.time);
@@ -217,7 +218,8 @@ fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, address_version: u
     }
 }
 
-/// Values above `MAX_MONEY` can occur in blocks that were stored but never connected.
+/// The `value` of a decoded output. A value above `MAX_MONEY`, which can occur in a block that was
+/// stored but never connected, is shown as a string of satoshis.
 fn output_value(output: &TxOut) -> OutputValue {
     match output.value.check() {
         Ok(value) => OutputValue::Valid(DecimalAmount(value)),

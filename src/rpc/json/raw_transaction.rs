@@ -143,6 +143,7 @@ pub(crate) fn input_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
     if !value["txid"].is_string() {
         return Err(type_error("string", &value["txid"]));
     }
+    // `outpoint` parses the txid again. A malformed txid must be reported before a missing vout.
     Arguments::txid_in("txid", &value["txid"])?;
     if !value["vout"].is_number() {
         let message = "Invalid parameter, missing vout key";
@@ -216,7 +217,8 @@ fn single_pair(value: &Value) -> Result<(&String, &Value), RpcError> {
     fields.iter().exactly_one().map_err(|_| invalid("must contain exactly one key"))
 }
 
-/// Parses an address that may be one of many, so the error names it.
+/// Parses an address from a list. The error quotes the address, so that the user can tell which one
+/// is invalid.
 pub(crate) fn listed_address(text: &str, version: u8) -> Result<PubkeyHash, RpcError> {
     let address = Address::parse(trim(text), version)
         .map_err(|error| RpcError::invalid_address(text, &error))?;
@@ -250,6 +252,8 @@ pub(crate) fn decode_unfunded(hex_text: &str) -> Result<Transaction, RpcError> {
     decode(hex_text).or_else(|error| decode_without_inputs(hex_text).ok_or(error))
 }
 
+/// Decodes a transaction whose input count is zero. Returns `None` for anything else, in which case
+/// the caller reports the error of the regular decoder.
 fn decode_without_inputs(hex_text: &str) -> Option<Transaction> {
     let bytes = hex::decode(hex_text.trim()).ok()?;
     let mut reader = Reader::new(&bytes);

@@ -48,7 +48,8 @@ impl ScanObject {
             Some(range) => parse_range(range)?,
             None => DEFAULT_RANGE,
         };
-        // As in Bitcoin Core, ignore a range on an unranged descriptor: some clients always send one.
+        // As in Bitcoin Core, ignore a range on an unranged descriptor: some clients always send
+        // one.
         if !descriptors.iter().any(Descriptor::is_ranged) {
             return Ok(Self { descriptors, range: UNRANGED });
         }

@@ -19,7 +19,8 @@ pub(crate) fn script_pubkey_asm(script: &[u8]) -> String {
     asm(script, false)
 }
 
-/// Follows Bitcoin Core's `ScriptToAsmStr`.
+/// Disassembles a script like Bitcoin Core's `ScriptToAsmStr`. Signatures are recognized only if
+/// `is_input` is set.
 fn asm(script: &[u8], is_input: bool) -> String {
     Script::from_bytes(script)
         .instructions()
@@ -43,6 +44,7 @@ fn instruction_asm(instruction: Instruction<'_>, is_input: bool) -> String {
         },
         Instruction::Op(OP_CLTV) => "OP_CHECKLOCKTIMEVERIFY".to_owned(),
         Instruction::Op(OP_CSV) => "OP_CHECKSEQUENCEVERIFY".to_owned(),
+        // `OP_CHECKSIGADD` is the highest opcode that has been assigned a meaning.
         Instruction::Op(op) if op.to_u8() <= OP_CHECKSIGADD.to_u8() || op == OP_INVALIDOPCODE => {
             op.to_string()
         }

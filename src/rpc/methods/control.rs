@@ -20,6 +20,7 @@ use crate::schema::openrpc::openrpc;
 /// Maximum `delta_time` of `mockscheduler`, in seconds.
 const MAX_SCHEDULER_DELTA: i64 = 3600;
 
+/// Declares a parameter of `echo`.
 const fn argument(name: &'static str) -> Param {
     optional(name, Kind::Any, "Any value")
 }
@@ -51,16 +52,20 @@ pub(crate) static METHODS: &[Method] = &[
         params: &[
             optional("mode", Kind::Text, "Only \"stats\" is supported").with_default(r#""stats""#)
         ],
-        description: "Returns memory usage. No memory is locked, so all `locked` values are 0. Quarry: `resident` is the resident set size in bytes, if the operating system reports it.",
-        result: "{\"locked\": {\"used\": n, \"free\": n, \"total\": n, \"locked\": n, \"chunks_used\": n, \"chunks_free\": n}, \
-\"resident\": n|null} (object)",
+        description: "Returns memory usage. No memory is locked, so all `locked` values are 0. \
+            Quarry: `resident` is the resident set size in bytes, if the operating system reports \
+            it.",
+        result: "{\"locked\": {\"used\": n, \"free\": n, \"total\": n, \"locked\": n, \
+            \"chunks_used\": n, \"chunks_free\": n}, \"resident\": n|null} (object)",
         run: getmemoryinfo,
     },
     Method {
         name: "getrpcinfo",
         params: &[],
-        description: "Returns the RPC calls in flight, oldest first, with their running time in microseconds.",
-        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (always empty; logs go to standard error)} (object)",
+        description: "Returns the RPC calls in flight, oldest first, with their running time in \
+            microseconds.",
+        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \
+            \"logpath\": \"str\" (always empty; logs go to standard error)} (object)",
         run: getrpcinfo,
     },
     Method {
@@ -78,7 +83,8 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "rpc.discover",
         params: &[],
-        description: "Returns an OpenRPC document that describes all methods, parameters and results.",
+        description: "Returns an OpenRPC document that describes all methods, parameters and \
+            results.",
         result: "{...} (object) the document",
         run: discover,
     },
@@ -105,7 +111,8 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getzmqnotifications",
         params: &[],
-        description: "Returns an empty array, as ZMQ is not supported. Use the server-sent event stream at `/events` on the explorer port instead.",
+        description: "Returns an empty array, as ZMQ is not supported. Use the server-sent event \
+            stream at `/events` on the explorer port instead.",
         result: "[...] (array)",
         run: |_| Ok(json!([])),
     },
@@ -126,14 +133,16 @@ pub(crate) static METHODS: &[Method] = &[
             Kind::Integer,
             "The seconds by which to advance the timers, from 1 to 3600",
         )],
-        description: "Advances the wallets' rebroadcast and unlock timers, without changing the clock (regtest only).",
+        description: "Advances the wallets' rebroadcast and unlock timers, without changing the \
+            clock (regtest only).",
         result: "null",
         run: mockscheduler,
     },
     Method {
         name: "syncwithvalidationinterfacequeue",
         params: &[],
-        description: "Waits until the mempool has processed all chain events. Mempool and wallet methods already do this implicitly.",
+        description: "Waits until the mempool has processed all chain events. Mempool and wallet \
+            methods already do this implicitly.",
         result: "null",
         run: syncwithvalidationinterfacequeue,
     },
@@ -199,6 +208,7 @@ fn discover(_: &Call<'_>) -> RpcResult {
     Ok(openrpc())
 }
 
+/// The text of `help` without an argument: the usage line of each method, by category.
 fn overview() -> String {
     let mut sections = Vec::new();
     for (category, methods) in by_category() {
@@ -254,6 +264,7 @@ fn listed_categories(call: &Call<'_>, param: &str) -> Result<Vec<&'static str>, 
     let mut selects_all = false;
     let names = call.args.required_texts(param)?;
     for name in &names {
+        // Bitcoin Core accepts "1" as a synonym of "all".
         if matches!(*name, "all" | "1") {
             selects_all = true;
         } else if !LOG_CATEGORIES.contains(name) {

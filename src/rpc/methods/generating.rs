@@ -1,4 +1,8 @@
 //! Methods that mine blocks on demand, for low-difficulty networks.
+//!
+//! On a *paced* network, the miners run at set hash rates instead of at full speed. A *guest* is a
+//! node that has joined such a network from outside. So that a guest cannot outmine the network,
+//! these methods either keep to the guest's hash rate limit or fail.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -95,8 +99,8 @@ pub(crate) static METHODS: &[Method] = &[
             MAXTRIES,
             MORE,
         ],
-        description: "Mines blocks to a descriptor immediately, on one thread. Quarry: a guest of a \
-            paced network fails or keeps its rate.",
+        description: "Mines blocks to a descriptor immediately, on one thread. Quarry: a guest of \
+            a paced network fails or keeps its rate.",
         result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
             mining stopped early",
         run: generatetodescriptor,
@@ -128,6 +132,8 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
         .ok_or_else(|| RpcError::invalid_parameter("Cannot derive a key from the descriptor"))
 }
 
+/// Mines and submits `count` blocks that pay `payout`, and returns their hashes. Also reads the
+/// arguments `maxtries` and `more`.
 fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     let context = call.context;
     let options = GenerateOptions {
@@ -144,7 +150,8 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     Ok(json!(hashes))
 }
 
-/// Returns the limit on a guest of a paced network. Fails for a guest that does not mine.
+/// Returns the hash rate limit that applies if this node is a guest, and otherwise `None`. Fails
+/// for a guest that may not mine at all.
 fn throttle(context: &RpcContext) -> Result<Option<Throttle<'_>>, RpcError> {
     let Some(miner) = &context.miner else {
         return Ok(None);
@@ -152,7 +159,8 @@ fn throttle(context: &RpcContext) -> Result<Option<Throttle<'_>>, RpcError> {
     miner.throttle().map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))
 }
 
-/// How generated blocks are timestamped. They are backdated only on the system clock.
+/// How generated blocks are timestamped. On the system clock, a batch is backdated so that its last
+/// block has the current time. With a mock time, the batch starts at that time, as in Bitcoin Core.
 pub(super) fn dating(context: &RpcContext) -> Dating {
     match &context.mock_time {
         Some(clock) if clock.is_mocked() => Dating::StartNow,

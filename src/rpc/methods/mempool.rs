@@ -51,9 +51,9 @@ pub(crate) static METHODS: &[Method] = &[
         params: &[],
         description: "Returns the state of the mempool. Fee rates are in coins/kvB.",
         result: "{\"loaded\": true|false, \"size\": n (number of transactions), \"bytes\": n, \
-\"usage\": n, \"total_fee\": n, \"maxmempool\": n, \"mempoolminfee\": n, \"minrelaytxfee\": n, \
-\"incrementalrelayfee\": n, \"unbroadcastcount\": n, \"permitbaremultisig\": false, \
-\"maxdatacarriersize\": n, \"fullrbf\": true} (object)",
+            \"usage\": n, \"total_fee\": n, \"maxmempool\": n, \"mempoolminfee\": n, \
+            \"minrelaytxfee\": n, \"incrementalrelayfee\": n, \"unbroadcastcount\": n, \
+            \"permitbaremultisig\": false, \"maxdatacarriersize\": n, \"fullrbf\": true} (object)",
         run: getmempoolinfo,
     },
     Method {
@@ -225,6 +225,8 @@ struct EntryFees {
     descendant: Value,
 }
 
+/// Converts an entry to its result. `unbroadcast` holds the local transactions whose broadcast is
+/// still outstanding.
 fn describe_entry<'a>(entry: &'a EntryInfo, unbroadcast: &HashSet<Txid>) -> MempoolEntry<'a> {
     MempoolEntry {
         vsize: entry.size,
@@ -341,8 +343,8 @@ fn getmempooldescendants(call: &Call<'_>) -> RpcResult {
     relatives(call, call.context.mempool.descendants_blocking(txid)?)
 }
 
-/// Formats the ancestors or descendants of a transaction. `entries` is `None` if that transaction is
-/// not in the mempool.
+/// Formats the ancestors or descendants of a transaction. `entries` is `None` if that transaction
+/// is not in the mempool.
 fn relatives(call: &Call<'_>, entries: Option<Vec<EntryInfo>>) -> RpcResult {
     let entries = entries.ok_or_else(not_in_mempool)?;
     if call.args.boolean("verbose").unwrap_or(false) {
@@ -373,6 +375,7 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     let mempool_only = options.boolean("mempool_only").unwrap_or(true);
     let with_hex = options.boolean("return_spending_tx").unwrap_or(false);
 
+    // The query runs on the mempool's thread, so it needs its own copy of the outpoints.
     let wanted = outpoints.clone();
     let (unconfirmed, reader) = call.context.mempool_and_view(move |pool| {
         let spender = |outpoint| pool.get(&pool.spender(outpoint)?).cloned();

@@ -48,8 +48,9 @@ pub(crate) fn find(name: &str) -> Option<&'static Method> {
     CATEGORIES.iter().flat_map(|(_, methods)| methods.iter()).find(|method| method.name == name)
 }
 
-/// Whether a method only reads the tip, which is in memory. It never waits, and costs a fraction of
-/// the handover to a blocking thread.
+/// Whether a method is *instant*, which means that it runs directly on the async executor. Such a
+/// method only reads the tip from memory and never waits, so moving it to a blocking thread would
+/// cost more than running it.
 pub(crate) fn is_instant(name: &str) -> bool {
     matches!(name, "getblockcount" | "getbestblockhash")
 }

@@ -1,4 +1,7 @@
 //! Methods for developing against regtest: automatic blocks, the faucet and reorgs on demand.
+//!
+//! With *automine*, the node mines a block for each transaction that enters the mempool. The
+//! *faucet* pays any address from block rewards, without a wallet.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -33,7 +36,8 @@ static TEST_KEYS: LazyLock<HashMap<PubkeyHash, SecretKey>> = LazyLock::new(|| {
 const PAYOUT: Param = optional(
     "address",
     Kind::Text,
-    "The address that receives the rewards of all automatic blocks (default: unchanged, at first the faucet)",
+    "The address that receives the rewards of all automatic blocks (default: unchanged, at first \
+     the faucet)",
 );
 
 pub(crate) static METHODS: &[Method] = &[
@@ -44,8 +48,11 @@ pub(crate) static METHODS: &[Method] = &[
             optional("amount", Kind::Amount, "The amount for each address, in coins")
                 .with_default("1"),
         ],
-        description: "Quarry: pays an address and confirms the payment in a block of its own (regtest only). If the faucet has too few mature coins, it first mines empty blocks: 100 on a fresh chain. It uses no wallet.",
-        result: "{\"txid\": \"hex\", \"vout\": n (the output of the first address; the others follow it), \"amount\": n, \"blockhash\": \"hex\", \"height\": n} (object)",
+        description: "Quarry: pays an address and confirms the payment in a block of its own \
+            (regtest only). If the faucet has too few mature coins, it first mines empty blocks: \
+            100 on a fresh chain. It uses no wallet.",
+        result: "{\"txid\": \"hex\", \"vout\": n (the output of the first address; the others \
+            follow it), \"amount\": n, \"blockhash\": \"hex\", \"height\": n} (object)",
         run: faucet,
     },
     Method {
@@ -55,27 +62,44 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "drop",
                 Kind::List,
-                "Txids to remove, with their descendants, from the chain and the mempool. To submit them again, pass the result's dropped_hex to sendrawtransaction in order",
+                "Txids to remove, with their descendants, from the chain and the mempool. To \
+                 submit them again, pass the result's dropped_hex to sendrawtransaction in order",
             ),
             optional(
                 "double_spend",
                 Kind::List,
-                "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a key for the inputs, the nearest ancestor with known keys is replaced, such as a faucet payment",
+                "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a \
+                 key for the inputs, the nearest ancestor with known keys is replaced, such as a \
+                 faucet payment",
             ),
             optional(
                 "unconfirm",
                 Kind::List,
-                "Txids to return, with their descendants, to the mempool. Automine and timed blocks leave them there until you mine a block, send a transaction that spends from them, call setautomine or setblocktime, or restart or restore the node. One that the mempool rejects is listed as dropped",
+                "Txids to return, with their descendants, to the mempool. Automine and timed \
+                 blocks leave them there until you mine a block, send a transaction that spends \
+                 from them, call setautomine or setblocktime, or restart or restore the node. One \
+                 that the mempool rejects is listed as dropped",
             ),
         ],
-        description: "Quarry: replaces the last blocks with a competing branch that is one block longer (regtest only). Other transactions are mined again at the same heights.",
-        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \"dropped\": [\"txid\", ...] (including descendants, parents first), \"dropped_hex\": [\"hex\", ...] (the raw transactions, in the same order), \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \"replacement\": \"hex\"}, ...], \"unconfirmed\": [\"txid\", ...] (returned to the mempool, including descendants)} (object)",
+        description: "Quarry: replaces the last blocks with a competing branch that is one block \
+            longer (regtest only). Other transactions are mined again at the same heights.",
+        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \
+            \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \
+            \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \
+            \"dropped\": [\"txid\", ...] (including descendants, parents first), \
+            \"dropped_hex\": [\"hex\", ...] (the raw transactions, in the same order), \
+            \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \
+            \"replacement\": \"hex\"}, ...], \"unconfirmed\": [\"txid\", ...] (returned to the \
+            mempool, including descendants)} (object)",
         run: reorg,
     },
     Method {
         name: "setautomine",
         params: &[required("enabled", Kind::Boolean, "Whether to mine automatically"), PAYOUT],
-        description: "Quarry: mines a block for each transaction that enters the mempool (regtest only). A call that sends a transaction returns once it is confirmed. If its block cannot be mined, the call fails with the txid and the cause, and the node keeps trying.",
+        description: "Quarry: mines a block for each transaction that enters the mempool (regtest \
+            only). A call that sends a transaction returns once it is confirmed. If its block \
+            cannot be mined, the call fails with the txid and the cause, and the node keeps \
+            trying.",
         result: "null",
         run: setautomine,
     },
@@ -90,14 +114,16 @@ pub(crate) static METHODS: &[Method] = &[
             .with_example("1"),
             PAYOUT,
         ],
-        description: "Quarry: mines a block with the mempool's transactions at a fixed interval (regtest only).",
+        description: "Quarry: mines a block with the mempool's transactions at a fixed interval \
+            (regtest only).",
         result: "null",
         run: setblocktime,
     },
 ];
 
-/// Runs `handle`. If automine is on, confirms what its calls sent before returning, so that a client
-/// never sees its own transaction unconfirmed.
+/// Runs `handle`, which executes one or more calls. If automine is on, it then mines the
+/// transactions that those calls have sent, so that a client never sees its own transaction
+/// unconfirmed.
 pub(crate) fn with_automine(
     context: &RpcContext,
     handle: impl FnOnce() -> Vec<RpcResult>,
@@ -115,7 +141,8 @@ pub(crate) fn with_automine(
     let confirm = |result: RpcResult| {
         let result = result?;
         let sent = sent_txids(&result, mempool_changed);
-        // Sending a transaction that is already in the mempool changes nothing.
+        // A call that resends a mempool transaction leaves the mempool unchanged, but that
+        // transaction must be confirmed too.
         if mempool_changed || sent.iter().any(|txid| mempool.get_cached(txid).is_some()) {
             tools.confirm(&sent)?;
         }
@@ -124,8 +151,9 @@ pub(crate) fn with_automine(
     results.into_iter().map(confirm).collect()
 }
 
-/// Returns the txids in the result of a method that sends transactions: the result itself, the keys
-/// of `tx-results`, or `txid`. Queries have that key too, so it counts only if the mempool changed.
+/// Returns the txids of the transactions that a call may have sent, judging by its result. A txid
+/// can be the result itself, a key of `tx-results` (`submitpackage`), or the member `txid`. Mere
+/// queries also return a `txid` member, so that counts only if the mempool has changed.
 fn sent_txids(result: &Value, mempool_changed: bool) -> Vec<Txid> {
     let mut texts: Vec<&str> = Vec::new();
     texts.extend(result.as_str());
@@ -138,17 +166,20 @@ fn sent_txids(result: &Value, mempool_changed: bool) -> Vec<Txid> {
     texts.into_iter().filter_map(|text| text.parse().ok()).collect()
 }
 
-/// Returns the miner and its tools, or an error on another network.
+/// Returns the miner and its regtest operations, or an error if the network is not regtest.
 fn tools<'a>(call: &Call<'a>) -> Result<(&'a MinerHandle, Regtest), RpcError> {
     let context = call.context;
-    let Some(miner) = context.miner.as_ref().filter(|_| context.mock_time.is_some()) else {
+    // Only regtest has a clock that can be mocked.
+    let is_regtest = context.mock_time.is_some();
+    let Some(miner) = context.miner.as_ref().filter(|_| is_regtest) else {
         let message = "This method works only on regtest; start the node with --chain regtest";
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
     Ok((miner, miner.regtest(&context.chain, &context.mempool)))
 }
 
-/// Returns the current settings with the call's `address`, if it has one.
+/// Returns the miner's current automatic mining settings. If the call has an `address`, that
+/// replaces the payout address.
 fn settings(call: &Call<'_>, miner: &MinerHandle) -> Result<AutoMining, RpcError> {
     let mut settings = miner.auto_mining();
     if let Some(address) = call.args.text(PAYOUT.name) {
@@ -165,6 +196,7 @@ fn setautomine(call: &Call<'_>) -> RpcResult {
     let (miner, tools) = tools(call)?;
     let automine = call.args.boolean("enabled").unwrap_or_default();
     miner.set_auto_mining(AutoMining { automine, ..settings(call, miner)? });
+    // If automine is now on, confirm the transactions that are already in the mempool.
     tools.mine_each_transaction()?;
     Ok(Value::Null)
 }
@@ -243,7 +275,8 @@ fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
     list.iter().map(|value| Arguments::txid_in(name, value)).collect()
 }
 
-/// Looks for a key in all loaded wallets. Locked and watch-only wallets have none to offer.
+/// Looks for the private key of an address in all loaded wallets. A wallet that fails to provide
+/// it, for example because it is locked or watch-only, is skipped.
 fn wallet_key(context: &RpcContext, hash: &PubkeyHash) -> Option<SecretKey> {
     context.wallet.names().iter().find_map(|name| {
         let wallet = context.wallet.select(Some(name)).ok()?;

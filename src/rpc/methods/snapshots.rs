@@ -1,4 +1,8 @@
 //! Methods that save and restore snapshots of the chain, the mempool and the wallets.
+//!
+//! A snapshot is a named copy of that state in the network's data directory, to which a test can
+//! return. It is unrelated to Bitcoin Core's UTXO snapshots. A *payment ID* is the idempotency key
+//! that a client may attach to a payment.
 
 use quarry_chain::SettableClock;
 use quarry_core::util::input::trim;
@@ -39,25 +43,36 @@ pub(crate) static METHODS: &[Method] = &[
         name: "listsnapshots",
         params: &[],
         description: "Quarry: lists the snapshots of this network, oldest first.",
-        result: "[{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n}, ...] (array)",
+        result: "[{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \
+            \"mocktime\"?: n}, ...] (array)",
         run: listsnapshots,
     },
     Method {
         name: "restoresnapshot",
         params: &[NAME, CLOCK, FORGET_IDS],
-        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight finish first, connections stay open, and later requests wait for the restored state. It must be the last request of a batch. It fails if it would change the chain while peers are connected.",
-        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (how the clock, the IDs or the wallets differ from the saved ones)} (object)",
+        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a \
+            snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight \
+            finish first, connections stay open, and later requests wait for the restored state. \
+            It must be the last request of a batch. It fails if it would change the chain while \
+            peers are connected.",
+        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \
+            \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (how the clock, the IDs or the wallets \
+            differ from the saved ones)} (object)",
         run: restoresnapshot,
     },
     Method {
         name: "savesnapshot",
         params: &[NAME],
-        description: "Quarry: saves the chain, the mempool, the wallets' transactions and the mock time under a new name. It saves no keys.",
-        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock), \"warnings\"?: [\"str\", ...]} (object)",
+        description: "Quarry: saves the chain, the mempool, the wallets' transactions and the mock \
+            time under a new name. It saves no keys.",
+        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when \
+            it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock), \
+            \"warnings\"?: [\"str\", ...]} (object)",
         run: savesnapshot,
     },
 ];
 
+/// The snapshots in the network's data directory, which is the parent of the database directory.
 fn snapshots(call: &Call<'_>) -> Snapshots {
     let database = &call.context.database;
     Snapshots::of(database.parent().unwrap_or(database))
@@ -88,6 +103,8 @@ fn listsnapshots(call: &Call<'_>) -> RpcResult {
     Ok(json!(snapshots(call).list().map_err(snapshot_error)?))
 }
 
+/// Begins the restore, and has the node restart its components to complete it. If no restart is
+/// possible, the node stops instead.
 fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     let name = trim(call.args.required_text("name")?);
     let snapshots = snapshots(call);
@@ -106,9 +123,9 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
         .map_err(snapshot_error)?;
     snapshot.compare_clock(restored_time);
 
-    // The rest of a batch must not run on the old state.
+    // Cancel the later requests of this JSON-RPC batch, which would still see the old state.
     call.cancelled.cancel();
-    // Either way the response is still sent, because the node waits for requests in flight.
+    // Both a restart and a stop wait for requests in flight, so the response is still sent.
     if call.context.restart.is_possible() {
         call.context.restart.request(clock);
     } else {
@@ -117,7 +134,8 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     Ok(json!(snapshot))
 }
 
-/// Fails if peers have the blocks that the restore would remove, because they would send them back.
+/// Fails if peers are connected and the snapshot's tip differs from the current one. The peers
+/// would send back the blocks that the restore removes.
 fn check_peers(call: &Call<'_>, snapshots: &Snapshots, name: &str) -> Result<(), RpcError> {
     let network = call.context.network.as_ref();
     if network.is_none_or(|network| network.status().borrow().peers == 0) {

@@ -25,7 +25,8 @@ impl<'de> Deserialize<'de> for DecimalAmount {
     }
 }
 
-/// Reads a key that may be null but must be present. By default, serde reads a missing key as `None`.
+/// Reads a key that may be null but must be present. By default, serde reads a missing key as
+/// `None`.
 pub(super) fn nullable<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,

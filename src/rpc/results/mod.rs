@@ -1,8 +1,8 @@
-//! The results of the methods that the CLI and the lab read. A handler builds the struct and a client
-//! deserializes it with [`Client::get`](super::Client::get), so a missing key is an error.
+//! The results of the methods that the CLI and the lab read. A handler builds the struct and a
+//! client deserializes it with [`Client::get`](super::Client::get), so a missing key is an error.
 //!
-//! A struct is named after its method. For a method that returns an array, the struct of one element
-//! ends in `Entry`. Fields have the names and the order of the JSON keys, and `docs/rpc.md`
+//! A struct is named after its method. For a method that returns an array, the struct of one
+//! element ends in `Entry`. Fields have the names and the order of the JSON keys, and `docs/rpc.md`
 //! describes them. `rpc::tests::results` checks that each struct agrees with that description.
 //!
 //! An `Option` field has one of two meanings:

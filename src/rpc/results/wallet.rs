@@ -65,7 +65,8 @@ pub struct GetWalletBalance {
 }
 
 impl From<GetAddressBalance> for GetWalletBalance {
-    /// Without a wallet, nothing is reserved or locked, and no unconfirmed output is known as change.
+    /// Without a wallet, nothing is reserved or locked, and no unconfirmed output is known as
+    /// change.
     fn from(address: GetAddressBalance) -> Self {
         Self {
             balance: address.balance,
@@ -121,7 +122,7 @@ pub struct PaymentEntry {
 }
 
 impl PaymentEntry {
-    /// Returns the words that follow "the payment is".
+    /// Describes the state and its reason, in words that complete the sentence "the payment is …".
     pub fn describe_state(&self) -> String {
         self.state.describe(self.reason.as_deref())
     }

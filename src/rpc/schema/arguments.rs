@@ -111,7 +111,9 @@ impl<'a> Arguments<'a> {
         self.fields.iter().find(|field| field.param.name == name)
     }
 
-    /// An optional value of any type that the parameter allows.
+    /// An optional value of any type that the parameter allows. Like the other optional accessors,
+    /// it returns `None` if the argument is omitted or `null`, or if the method has no such
+    /// parameter.
     pub(crate) fn any(&self, name: &str) -> Option<&Value> {
         self.field(name)?.value.as_ref().filter(|value| !value.is_null())
     }
@@ -171,6 +173,7 @@ impl<'a> Arguments<'a> {
         let Some(value) = self.any(name) else {
             return Ok(None);
         };
+        // Parse the number's text, so that a fraction is rejected and no precision is lost.
         let text = value.to_string();
         let number = i128::from_str(&text).map_err(|_| {
             RpcError::wrong_type(format!("{name}: {} is not an integer", excerpt(&text)))
@@ -283,7 +286,8 @@ pub(crate) fn amount_of(name: &str, value: &Value) -> Result<Amount, RpcError> {
     parse_amount(&text).map_err(|error| amount_error(name, &error))
 }
 
-/// Parses a path on the node's host. Blanks around it are removed, unless a file has that exact name.
+/// Parses a path on the node's host. Blanks around it are removed, unless a file has that exact
+/// name.
 pub(crate) fn parse_path(text: &str) -> &Path {
     let exact = Path::new(text);
     if exact.exists() { exact } else { Path::new(trim(text)) }
@@ -371,6 +375,7 @@ fn to_positional(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<
     }
 }
 
+/// Fails with one error that lists every argument of the wrong JSON type, in Bitcoin Core's format.
 fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
     let mut mismatches = Vec::new();
     for (position, (param, value)) in (1..).zip(params.iter().zip(values)) {
@@ -389,7 +394,8 @@ fn describe_mismatch(position: usize, param: &Param, value: &Value) -> String {
     let actual = type_name(value);
     let expected = param.kind.expected();
     format!(
-        "    \"Position {position} ({name})\": \"JSON value of type {actual} is not of expected type {expected}\""
+        "    \"Position {position} ({name})\": \"JSON value of type {actual} is not of expected \
+         type {expected}\""
     )
 }
 
@@ -405,6 +411,7 @@ pub(crate) const fn type_name(value: &Value) -> &'static str {
     }
 }
 
+/// Parses a txid or a block hash. `name` appears in the error message.
 fn parse_hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
     trim(text).parse().map_err(|_| {
         let length = text.chars().count();

@@ -189,9 +189,11 @@ pub(crate) static CORE: &[&str] = &[
     "walletprocesspsbt",
 ];
 
-const FILTERS: &str = "BIP157 block filters are not implemented; all addresses are indexed, so use `getaddressbalance`";
+const FILTERS: &str = "BIP157 block filters are not implemented; all addresses are indexed, so use \
+    `getaddressbalance`";
 const PRUNING: &str = "blocks are never pruned";
-const SNAPSHOTS: &str = "UTXO snapshots are not implemented; use `quarry export-blocks` and `import-blocks` to copy a chain";
+const SNAPSHOTS: &str = "UTXO snapshots are not implemented; use `quarry export-blocks` and \
+    `import-blocks` to copy a chain";
 const OLD_WALLETS: &str = "there is only one wallet type, derived from a recovery phrase";
 const OLD_IMPORTS: &str =
     "also removed from Bitcoin Core; use `importdescriptors` or `listdescriptors true`";

@@ -50,8 +50,11 @@ pub(crate) struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// Returns already serialized JSON as the result. For a list of 100,000 objects, building a
+    /// Makes already serialized JSON the call's result. For a list of 100,000 objects, building a
     /// `Value` tree would take ten times as long and a gigabyte of memory.
+    ///
+    /// The text is stored in `raw_json`. The handler must return this method's value, a placeholder
+    /// null that the dispatcher replaces with the text.
     ///
     /// # Errors
     /// Never fails.
@@ -73,7 +76,8 @@ impl Call<'_> {
         self.raw_result(String::from_utf8(json).map_err(RpcError::internal)?)
     }
 
-    /// Returns `bytes` as a hexadecimal string, which needs no search for characters to escape.
+    /// Makes `bytes` the call's result, as a hexadecimal string. The JSON text is written directly,
+    /// because hex digits never need escaping.
     pub(crate) fn hex_result(&self, bytes: &[u8]) -> RpcResult {
         let mut text = String::with_capacity(2 * bytes.len() + ENVELOPE_BYTES);
         text.push('"');
@@ -158,7 +162,8 @@ pub(crate) struct SelectedWallet {
 }
 
 impl SelectedWallet {
-    /// See [`LoadedWallet::with_keys`].
+    /// Runs `work` with exclusive access to the wallet's keys and labels, without syncing the
+    /// wallet with the chain.
     pub(crate) fn with_keys<T>(
         &self,
         work: impl FnOnce(&mut Wallet) -> Result<T, RpcError>,
@@ -166,7 +171,7 @@ impl SelectedWallet {
         self.loaded.with_keys(work)?
     }
 
-    /// See [`LoadedWallet::with_synced`].
+    /// Syncs the wallet with the chain and the mempool, and then runs `work` with exclusive access.
     pub(crate) fn with_synced<T>(
         &self,
         work: impl FnOnce(&mut OpenWallet<'_>) -> Result<T, RpcError>,
@@ -250,7 +255,8 @@ impl Method {
             self.sample_params().join(", ")
         );
         format!(
-            "curl --user __cookie__ --data-binary '{body}' -H 'content-type: application/json' http://127.0.0.1:7668/"
+            "curl --user __cookie__ --data-binary '{body}' -H 'content-type: application/json' \
+             http://127.0.0.1:7668/"
         )
     }
 

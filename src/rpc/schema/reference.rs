@@ -9,31 +9,43 @@ use crate::methods::by_category;
 use super::core_methods::{CORE, reason};
 use super::method::{Method, Param};
 
+/// The handwritten start of the page, which the generated sections follow.
 const HEAD: &str = "\
 # JSON-RPC reference
 
-Method names, parameters, results and error codes follow Bitcoin Core 31.99, with [a few differences](#differences-from-bitcoin-core).
+Method names, parameters, results and error codes follow Bitcoin Core 31.99, with [a few \
+    differences](#differences-from-bitcoin-core).
 Extensions are marked \"Quarry:\".
 
-The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
-`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it with
+The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from \
+    `rpc.discover` or
+`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it \
+    with
 `make docs`.
 
 ## Making requests
 
-- **Command line.** `quarry rpc METHOD PARAM…` calls the node running on the data directory, like `bitcoin-cli`. Add
+- **Command line.** `quarry rpc METHOD PARAM…` calls the node running on the data directory, like \
+    `bitcoin-cli`. Add
   `--connect HOST:PORT --user USER` for a remote node.
-- **Endpoint.** `POST /` on port 7668, or `POST /wallet/NAME` to select a wallet. The server listens on loopback unless
+- **Endpoint.** `POST /` on port 7668, or `POST /wallet/NAME` to select a wallet. The server \
+    listens on loopback unless
   `--rpc-listen` is set.
-- **Authentication.** HTTP Basic, with the contents of `.cookie` in the network's data directory (regenerated at every start) or
+- **Authentication.** HTTP Basic, with the contents of `.cookie` in the network's data directory \
+    (regenerated at every start) or
   with an `--rpc-auth` user created by `quarry rpc-auth USER`.
-- **Protocol.** JSON-RPC 1.0, 1.1 or 2.0, selected by the `jsonrpc` member. A 2.0 request without `id` is a notification. A batch
+- **Protocol.** JSON-RPC 1.0, 1.1 or 2.0, selected by the `jsonrpc` member. A 2.0 request without \
+    `id` is a notification. A batch
   may contain up to 50,000 requests.
-- **Parameters** are positional (an array) or named (an object, whose `args` member may hold the leading positional ones).
-- **Amounts** are in coins, with eight decimals. They are parsed exactly, from numbers or strings. Fee rates are in coins/kvB or
+- **Parameters** are positional (an array) or named (an object, whose `args` member may hold the \
+    leading positional ones).
+- **Amounts** are in coins, with eight decimals. They are parsed exactly, from numbers or strings. \
+    Fee rates are in coins/kvB or
   sat/vB, as each parameter states.
-- **Options objects** accept only the listed members. An unknown key or a wrong type fails with error -3 before the call has any
-  effect, and an option that differs from its alias fails with -8. Named calls may also pass options as top-level parameters.
+- **Options objects** accept only the listed members. An unknown key or a wrong type fails with \
+    error -3 before the call has any
+  effect, and an option that differs from its alias fails with -8. Named calls may also pass \
+    options as top-level parameters.
 
 ## Differences from Bitcoin Core
 
@@ -41,23 +53,43 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 
 | area | Quarry |
 |---|---|
-| Scripts | P2PKH only: no witnesses, multisig or `data` outputs, and no version 3 (TRUC) transactions |
-| Relay policy | The minimum fee is 0 and the dust limit is 1 satoshi. Ancestor and descendant limits replace cluster limits |
-| Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
-| Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are indexed, and the address index serves as `txospenderindex` |
-| Mempool | Results have no cluster fields. `mempool_only` in `gettxspendingprevout` and `apply_unbroadcast_set` in `importmempool` are true by default |
-| `initialblockdownload` | True while the node is [behind](reference/node.md#when-a-node-does-not-mine-or-pay), whatever the age of the tip |
+| Scripts | P2PKH only: no witnesses, multisig or `data` outputs, and no version 3 (TRUC) \
+    transactions |
+| Relay policy | The minimum fee is 0 and the dust limit is 1 satoshi. Ancestor and descendant \
+    limits replace cluster limits |
+| Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are \
+    `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
+| Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are \
+    indexed, and the address index serves as `txospenderindex` |
+| Mempool | Results have no cluster fields. `mempool_only` in `gettxspendingprevout` and \
+    `apply_unbroadcast_set` in `importmempool` are true by default |
+| `initialblockdownload` | True while the node is \
+    [behind](reference/node.md#when-a-node-does-not-mine-or-pay), whatever the age of the tip |
 | `getpeerinfo` | `addr_rate_limited` is always 0, because addresses arrive only on request |
-| `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time is set |
+| `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time \
+    is set |
 | `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
-| Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a recovery phrase, so `blank` returns a warning. A watch-only wallet reports `blank` only until it is unloaded. No `avoid_reuse` |
-| Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
-| Wallet transactions | Inputs and outputs are not shuffled, and change is last. The lock time is the tip's height, or 0 if the difficulty retargets or the tip is more than 8 hours old. Except on regtest, the coins that a reorg is least likely to erase are spent first. Every input counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not suffice |
-| Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
-| Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and as soon as their absolute or relative lock time passes |
+| Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a \
+    recovery phrase, so `blank` returns a warning. A watch-only wallet reports `blank` only until \
+    it is unloaded. No `avoid_reuse` |
+| Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. \
+    `conf_target` needs no `estimate_mode` |
+| Wallet transactions | Inputs and outputs are not shuffled, and change is last. The lock time is \
+    the tip's height, or 0 if the difficulty retargets or the tip is more than 8 hours old. Except \
+    on regtest, the coins that a reorg is least likely to erase are spent first. Every input \
+    counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not \
+    suffice |
+| Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only \
+    its lock time is in the future. `sendmany` applies `minconf` |
+| Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and \
+    as soon as their absolute or relative lock time passes |
 | `abandontransaction` | Also abandons the transactions that the given one replaced |
-| Rescans | Loading a wallet or importing a descriptor covers the whole chain, whatever the `timestamp` or `rescan`. `abortrescan` stops only `rescanblockchain`. Other calls wait for a rescan, so `scanning` is always false |
-| Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores the mock time. The balances omit the coins of inactive transactions, so `nonmempool` is 0 |
+| Rescans | Loading a wallet or importing a descriptor covers the whole chain, whatever the \
+    `timestamp` or `rescan`. `abortrescan` stops only `rescanblockchain`. Other calls wait for a \
+    rescan, so `scanning` is always false |
+| Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and \
+    `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores \
+    the mock time. The balances omit the coins of inactive transactions, so `nonmempool` is 0 |
 | PSBTs | New ones are version 0 unless `psbt_version` is 2. Both versions are read |
 
 ## HTTP status codes
@@ -69,7 +101,8 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | 400, 404, 500 | JSON-RPC 1.x error: invalid request, unknown method, any other error |
 | 400 | The URL has a query parameter |
 | 401 | Authentication failed (sent after a delay) |
-| 403, 415 | Browser requests only: disallowed `Host` or `Origin`, content type other than `application/json` |
+| 403, 415 | Browser requests only: disallowed `Host` or `Origin`, content type other than \
+    `application/json` |
 | 405 | HTTP method other than POST |
 | 413, 431 | Body or headers too large |
 | 503 | Server overloaded |
@@ -89,7 +122,9 @@ pub fn reference() -> String {
             text += &section(method);
         }
     }
-    text += "\n## Bitcoin Core compatibility\n\nThe table lists every method of Bitcoin Core 31, including hidden ones, and the methods removed since version 22. An unsupported method returns error -32601 with the reason.\n\n| method | supported |\n|---|---|\n";
+    text += "\n## Bitcoin Core compatibility\n\nThe table lists every method of Bitcoin Core 31, \
+        including hidden ones, and the methods removed since version 22. An unsupported method \
+        returns error -32601 with the reason.\n\n| method | supported |\n|---|---|\n";
     for name in CORE {
         let _ = match reason(name) {
             Some(why) => writeln!(text, "| `{name}` | no: {why} |"),
@@ -107,6 +142,7 @@ fn row(prefix: &str, param: &Param) -> String {
     format!("| `{prefix}{name}`{alias} | {type_summary} | {description} |\n")
 }
 
+/// A method's section: its description, parameter table, result and example.
 fn section(method: &Method) -> String {
     let mut text = format!("\n### {}\n\n{}\n", method.name, method.description);
     if !method.params.is_empty() {

@@ -18,7 +18,8 @@
 
 use serde_json::{Map, Value, json};
 
-/// Separators between alternative results. Text after one that does not parse is treated as prose.
+/// Separators between alternative results. If the text after a separator is not valid notation, it
+/// is treated as prose.
 const SEPARATORS: [&str; 2] = ["\n", ", or "];
 
 /// The JSON Schema of a result description; `None` if it does not start with valid notation.
@@ -27,6 +28,7 @@ pub(crate) fn schema(text: &str) -> Option<Value> {
     let mut alternatives = vec![parser.value()?];
     let mut rest = parser.rest;
     loop {
+        // Skip any prose, and continue after the nearest separator.
         let found = SEPARATORS.iter().filter_map(|mark| Some((rest.find(mark)?, mark.len())));
         let Some(after) = found.min().and_then(|(at, length)| rest.get(at + length..)) else {
             return Some(one_of(alternatives));
@@ -42,6 +44,7 @@ pub(crate) fn schema(text: &str) -> Option<Value> {
     }
 }
 
+/// The schema that accepts what any of `schemas` accepts.
 fn one_of(mut schemas: Vec<Value>) -> Value {
     match schemas.len() {
         1 => schemas.swap_remove(0),
@@ -49,7 +52,9 @@ fn one_of(mut schemas: Vec<Value>) -> Value {
     }
 }
 
+/// A recursive descent parser for the notation. Its methods return `None` on a syntax error.
 struct Parser<'a> {
+    /// The text that has not been consumed yet.
     rest: &'a str,
 }
 
@@ -86,6 +91,7 @@ impl<'a> Parser<'a> {
         Some(text)
     }
 
+    /// Parses one or more alternatives (`x|y`) and the description in parentheses, if there is one.
     fn value(&mut self) -> Option<Value> {
         let mut either = vec![self.single()?];
         while let Some(rest) = self.rest.strip_prefix('|') {
@@ -102,6 +108,7 @@ impl<'a> Parser<'a> {
         Some(schema)
     }
 
+    /// Parses one value, without alternatives or a description.
     fn single(&mut self) -> Option<Value> {
         if ["true|false", "true", "false"].iter().any(|word| self.consume_word(word)) {
             return Some(json!({ "type": "boolean" }));
@@ -126,6 +133,7 @@ impl<'a> Parser<'a> {
         self.object()
     }
 
+    /// Parses the rest of an array, after its `[`.
     fn list(&mut self) -> Option<Value> {
         if self.consume("...") {
             self.expect("]")?;
@@ -141,16 +149,17 @@ impl<'a> Parser<'a> {
         Some(json!({ "type": "array", "items": one_of(items) }))
     }
 
+    /// Parses the rest of an object, after its `{`.
     fn object(&mut self) -> Option<Value> {
         let mut members = Map::new();
         let mut required = Vec::new();
-        let mut others = json!(false);
+        let mut additional_properties = json!(false);
         while !self.consume("}") {
             if self.consume("...") {
                 // After a `<key>` entry, `...` continues the map. Otherwise it allows any further
                 // members.
-                if others == json!(false) {
-                    others = json!(true);
+                if additional_properties == json!(false) {
+                    additional_properties = json!(true);
                 }
             } else {
                 self.expect("\"")?;
@@ -159,7 +168,7 @@ impl<'a> Parser<'a> {
                 self.expect(":")?;
                 let value = self.value()?;
                 if name.starts_with('<') {
-                    others = value;
+                    additional_properties = value;
                 } else {
                     members.insert(name.to_owned(), value);
                     if !is_optional {
@@ -173,7 +182,7 @@ impl<'a> Parser<'a> {
             "type": "object",
             "properties": members,
             "required": required,
-            "additionalProperties": others,
+            "additionalProperties": additional_properties,
         }))
     }
 }

@@ -10,6 +10,8 @@ use quarry_core::util::sync::lock;
 #[derive(Debug, Default)]
 struct Calls {
     next_id: u64,
+    /// The method name and start time of each call, by ID. IDs increase, so the oldest call is
+    /// first.
     running: BTreeMap<u64, (&'static str, Instant)>,
 }
 

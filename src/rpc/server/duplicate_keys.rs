@@ -33,6 +33,7 @@ impl<'de> Deserialize<'de> for DuplicateKey {
     }
 }
 
+/// Walks a JSON value without building it, and compares the keys of each object.
 struct KeyVisitor;
 
 impl<'de> Visitor<'de> for KeyVisitor {

@@ -5,8 +5,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::limits;
 use crate::error::{RpcError, code};
 
-/// Limits the number of concurrent long polls. Each holds a connection and a thread, so a quarter of
-/// the connections is reserved for other requests.
+/// Limits the number of concurrent long polls, which are calls that wait for an event such as a new
+/// block. Each holds a connection and a thread. They may use three quarters of the connections, so
+/// that the rest stay available for other requests.
 #[derive(Debug)]
 pub struct LongPolls {
     free: Semaphore,
@@ -26,6 +27,7 @@ impl LongPolls {
         self.free.add_permits(self.limit);
     }
 
+    /// Takes a slot for one long poll, until the permit is dropped. Fails at once if none is free.
     pub(crate) fn acquire(&self) -> Result<SemaphorePermit<'_>, RpcError> {
         self.free.try_acquire().map_err(|_| {
             let message = format!("Too many long polls (maximum {}); retry later", self.limit);

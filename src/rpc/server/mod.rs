@@ -46,9 +46,9 @@ pub(crate) const MAX_BODY: usize = 10 << 20;
 /// Maximum concurrent connections.
 pub(crate) const MAX_CONNECTIONS: usize = 128;
 /// Total request permits. A request takes one, plus one per [`BYTES_PER_PERMIT`] of body, because
-/// parsed JSON is many times larger than its text. Small requests therefore run in parallel, and the
-/// largest ones run one at a time. The bodies in flight never exceed
-/// `MAX_PERMITS * BYTES_PER_PERMIT` bytes.
+/// parsed JSON is many times larger than its text. Small requests therefore run in parallel, and
+/// the largest ones run one at a time. The bodies in flight never exceed `MAX_PERMITS *
+/// BYTES_PER_PERMIT` bytes.
 const MAX_PERMITS: u16 = 16;
 /// Body bytes per additional permit.
 const BYTES_PER_PERMIT: usize = 1 << 20;
@@ -80,12 +80,16 @@ pub struct RpcConfig {
     pub users: Vec<RpcUser>,
 }
 
+/// The state that all requests share.
 struct Server {
     context: Arc<RpcContext>,
     cookie: Arc<Cookie>,
     users: Vec<RpcUser>,
+    /// Decides which `Host` and `Origin` a browser request may have.
     hosts: HostPolicy,
+    /// Limits the number and the size of the requests in flight; see `MAX_PERMITS`.
     permits: PermitPool,
+    /// Limits the memory of batch responses that clients have not read yet.
     budget: Arc<ResponseBudget>,
     /// Permits for [`MAX_DELAYED_REJECTIONS`].
     delayed_rejections: Semaphore,
@@ -117,6 +121,7 @@ pub fn router(
     Router::new().fallback(handle).layer(DefaultBodyLimit::max(MAX_BODY)).with_state(server)
 }
 
+/// Handles every route: `POST /` and `POST /wallet/NAME` for JSON-RPC, and `GET /openrpc.json`.
 async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let from_browser = is_from_browser(&head.headers);
@@ -182,7 +187,8 @@ async fn reject_credentials(server: &Server) -> Response {
     sleep(AUTH_DELAY).await;
     let response = plain(
         StatusCode::UNAUTHORIZED,
-        "authentication failed: use the credentials in the data directory's .cookie file or an --rpc-auth user",
+        "authentication failed: use the credentials in the data directory's .cookie file or an \
+         --rpc-auth user",
     );
     ([(WWW_AUTHENTICATE, r#"Basic realm="jsonrpc""#)], response).into_response()
 }
@@ -207,7 +213,8 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
         return Ok(None);
     }
     let Some(name) = path.strip_prefix("/wallet/") else {
-        let text = "not found: JSON-RPC is served at / and /wallet/NAME, and the OpenRPC document at /openrpc.json";
+        let text = "not found: JSON-RPC is served at / and /wallet/NAME, and the OpenRPC document \
+            at /openrpc.json";
         return Err((StatusCode::NOT_FOUND, text));
     };
     match percent_decode_str(name).decode_utf8() {
@@ -218,8 +225,11 @@ fn wallet_name(path: &str) -> Result<Option<String>, (StatusCode, &'static str)>
     }
 }
 
-/// Runs the request, on a blocking thread unless it is instant. A client disconnect drops this future,
-/// which cancels the handler's token; the handler keeps its permit until it returns.
+/// Executes an authenticated request. It runs on a blocking thread, unless its method is *instant*,
+/// meaning that it only reads the tip from memory.
+///
+/// A client disconnect drops this future, which cancels the handler's token. The handler keeps its
+/// permit until it returns.
 async fn run(
     server: &Server,
     secrecy: Secrecy,
@@ -271,8 +281,9 @@ fn into_response(reply: Reply) -> Response {
     }
 }
 
-/// Returns `None` unless there is exactly one `Authorization` header and it matches the cookie or a
-/// user.
+/// Checks the request's credentials, and returns whether they are secret or could be known to other
+/// users of the host. Returns `None` unless there is exactly one `Authorization` header and it
+/// matches the cookie or a user.
 fn authenticate(server: &Server, headers: &HeaderMap) -> Option<Secrecy> {
     let header = headers.get_all(AUTHORIZATION).iter().exactly_one().ok()?;
     let credentials = basic_credentials(header.as_bytes())?;
@@ -294,8 +305,8 @@ fn is_from_browser(headers: &HeaderMap) -> bool {
         || headers.contains_key("sec-fetch-site")
 }
 
-/// CSRF defence: a cross-origin page can POST forms and plain text without a CORS preflight, but
-/// not JSON.
+/// Whether the request has a JSON content type. Requiring one is a CSRF defence: a cross-origin
+/// page can POST forms and plain text without a CORS preflight, but not JSON.
 fn is_json(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
@@ -313,6 +324,7 @@ fn too_large() -> Response {
     )
 }
 
+/// A plain text response, for an error that occurs outside JSON-RPC.
 fn plain(status: StatusCode, text: &str) -> Response {
     (status, Body::from(format!("{text}\n"))).into_response()
 }

@@ -37,8 +37,9 @@ const MAX_GROUP_SIZE: usize = 1000;
 /// Maximum body size in bytes of an [instant](is_instant) request, which is parsed on the async
 /// executor.
 const MAX_INSTANT_BODY: usize = 256;
-/// The methods that read or write a wallet at any path. With them, a client of an ephemeral node
-/// could read the keys of a stored wallet, or put known keys where a network expects its wallet.
+/// The methods that read or write a wallet file at any path. They are denied to a client that uses
+/// `--rpc-password`, a password for throwaway nodes that other users of the host can learn. Such a
+/// client could otherwise copy the keys of a real wallet, or plant a wallet whose keys it knows.
 const WALLET_FILE_METHODS: [&str; 2] = ["backupwallet", "restorewallet"];
 
 /// The HTTP response. Notifications have no body.
@@ -58,6 +59,7 @@ impl Reply {
     }
 }
 
+/// The JSON-RPC version of a request, which determines the form of its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Version {
     One,
@@ -91,6 +93,7 @@ struct BoundCall {
 /// State shared by all JSON-RPC requests in one HTTP request.
 pub(crate) struct RequestScope<'a> {
     pub(crate) context: &'a Arc<RpcContext>,
+    /// Whether the client's credentials are secret. If not, `WALLET_FILE_METHODS` are denied.
     pub(crate) secrecy: Secrecy,
     /// The wallet name from the URL path.
     pub(crate) wallet: Option<&'a str>,
@@ -127,8 +130,8 @@ pub(crate) fn is_instant(body: &[u8]) -> bool {
             .is_ok_and(|head| methods::is_instant(head.method))
 }
 
-/// Executes the requests in an HTTP body. Blocking, unless the body [is instant](is_instant). If any
-/// JSON object in the body has a duplicate key, none of the requests is executed.
+/// Executes the requests in an HTTP body. Blocking, unless the body [is instant](is_instant). If
+/// any JSON object in the body has a duplicate key, none of the requests is executed.
 pub(crate) fn handle_body(scope: &RequestScope<'_>, body: &[u8]) -> Reply {
     let duplicate_key_error = reject_duplicate_keys(body).err();
     let run = |mut requests: Vec<Request>| {
@@ -154,6 +157,7 @@ pub(crate) fn handle_body(scope: &RequestScope<'_>, body: &[u8]) -> Reply {
 /// tiny elements would expand to many times its size in memory.
 struct Batch {
     requests: Vec<Value>,
+    /// The number of elements received, including those that were not stored.
     count: usize,
 }
 
@@ -192,6 +196,7 @@ fn parse_error(error: &serde_json::Error) -> Reply {
     reply(StatusCode::INTERNAL_SERVER_ERROR, version_one_response(&Value::Null, Err(error)))
 }
 
+/// Executes a request that is not part of a batch.
 fn single(request: Value, run: impl Fn(Vec<Request>) -> Vec<Completed>) -> Reply {
     let Some(completed) = run(vec![parse_request(request)]).pop() else {
         return no_content();
@@ -229,6 +234,7 @@ fn batch(
         if let Some(limit_error) = reservation.limit_error() {
             request.call = Err(RpcError::new(code::MISC_ERROR, limit_error));
         }
+        // Consecutive requests for a method with a batch handler are executed together.
         let mut group = vec![request];
         while group.len() < MAX_GROUP_SIZE
             && let Some(next) = requests.next_if(|next| can_group(&group[0], next))
@@ -251,6 +257,8 @@ fn batch(
     Reply { reservation: Some(reservation), ..reply(StatusCode::OK, responses) }
 }
 
+/// Splits a request object into its parts. An invalid request keeps its version and ID where
+/// possible, so that the error response can use them.
 fn parse_request(request: Value) -> Request {
     let invalid = |version, id, message: &str| Request {
         version,
@@ -338,6 +346,7 @@ fn run_bound_calls(
         .collect()
 }
 
+/// Looks up the method, checks that the client may call it, and binds its arguments.
 fn bind(scope: &RequestScope<'_>, method: &str, params: Value) -> Result<BoundCall, RpcError> {
     // Stop between batch requests after a disconnect, a shutdown or a restore.
     if scope.cancelled.is_cancelled() {
@@ -363,8 +372,8 @@ fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Rpc
         Some(batch_handler) => batch_handler(calls),
         None => calls.iter().map(|call| (method.run)(call)).collect(),
     };
-    // An instant method must not block, but automine would wait for the transactions that another
-    // call sends meanwhile.
+    // On regtest, `with_automine` waits for a block whenever the mempool has changed during the
+    // call, even if another client changed it. An instant method must not block, so it skips that.
     if methods::is_instant(method.name) {
         return handle();
     }
@@ -374,7 +383,8 @@ fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Rpc
 fn not_executed() -> RpcError {
     RpcError::new(
         code::MISC_ERROR,
-        "request not executed: the node is shutting down, or restoresnapshot was not the last request of its batch",
+        "request not executed: the node is shutting down, or restoresnapshot was not the last \
+         request of its batch",
     )
 }
 

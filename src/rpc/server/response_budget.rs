@@ -12,8 +12,8 @@ use axum::body::Bytes;
 pub(crate) struct ResponseBudget {
     /// Response size in bytes above which a batch's remaining requests are not executed.
     pub(crate) per_batch: usize,
-    /// Combined response size of all batches, in bytes, above which batches larger than `guaranteed`
-    /// execute no more requests.
+    /// Combined response size of all batches, in bytes, above which batches larger than
+    /// `guaranteed` execute no more requests.
     pub(crate) total: usize,
     /// Bytes that a batch may use even when the server-wide limit is exceeded.
     pub(crate) guaranteed: usize,
@@ -78,6 +78,7 @@ pub(crate) fn body(text: String, reservation: Option<Reservation>) -> Bytes {
     Bytes::from_owner(ReservedBody { text, _reservation: reservation })
 }
 
+/// A response body that releases its reservation when it is dropped.
 struct ReservedBody {
     text: String,
     _reservation: Option<Reservation>,

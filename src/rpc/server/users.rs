@@ -34,6 +34,7 @@ pub(crate) enum Secrecy {
 pub struct RpcUser {
     name: String,
     salt: String,
+    /// The HMAC-SHA256 of the password, keyed with `salt`.
     hash: [u8; 32],
     pub(super) secrecy: Secrecy,
 }
@@ -75,7 +76,8 @@ impl RpcUser {
         Ok((Self::with_password(name, &password)?, password))
     }
 
-    /// Creates the user of `--rpc-password`.
+    /// Creates the user of `--rpc-password`, whose password other users of the host can see or
+    /// guess.
     pub fn with_public_password(name: &str, password: &str) -> Result<Self, NewUserError> {
         Ok(Self { secrecy: Secrecy::Public, ..Self::with_password(name, password)? })
     }

@@ -45,7 +45,7 @@ pub(crate) static METHODS: &[Method] = &[Method {
     run: getdescriptoractivity,
 }];
 
-/// The block of an event in the mempool.
+/// The `block` argument for an event of a mempool transaction, which is in no block.
 const UNCONFIRMED: Option<&HeaderInfo> = None;
 
 /// The value and the address of a P2PKH output.
@@ -68,9 +68,11 @@ impl P2pkhOutput {
 
 /// Collects the events that match the descriptors.
 struct Activity {
+    /// The addresses that the descriptors derive.
     addresses: Arc<HashSet<PubkeyHash>>,
     address_version: u8,
-    /// JSON objects, each followed by a comma. As `Value`s, they would take ten times the memory.
+    /// The events so far as serialized JSON objects, each followed by a comma. As `Value`s, they
+    /// would take ten times the memory.
     events: String,
 }
 
@@ -79,7 +81,8 @@ impl Activity {
     fn scan_block(&mut self, reader: &ChainReader, info: &HeaderInfo) -> Result<(), RpcError> {
         let block = db_read(reader.block(&info.hash))?
             .ok_or_else(|| RpcError::new(code::MISC_ERROR, "Block not available"))?;
-        // Only active-chain blocks have undo data. The genesis block spends nothing and may have none.
+        // Only active-chain blocks have undo data. The genesis block spends nothing and may have
+        // none.
         let undo = db_read(reader.undo(&info.hash))?;
         let mut spent = undo.iter().flat_map(|undo| &undo.spent);
         for tx in &block.transactions {
@@ -119,7 +122,8 @@ impl Activity {
                     Some(coin) => Some(P2pkhOutput::from_coin(&coin)),
                     None => unconfirmed_output(&input.previous_output),
                 };
-                // During a download, the mempool can be behind the block that has spent the coin.
+                // The coin can be missing during block download: a new block has spent it, but the
+                // mempool has not yet processed that block. Such an input yields no event.
                 if let Some(prevout) = prevout {
                     self.record_spend(UNCONFIRMED, *txid, vin, input, prevout);
                 }
@@ -203,7 +207,7 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
         }
         Ok(_) | Err(_) => (Vec::new(), call.context.view()),
     };
-    // An invalid block is reported before an invalid descriptor.
+    // A descriptor error is held back until here, so that an invalid block is reported first.
     let blocks = requested_blocks(call, &view)?;
     let addresses = addresses?;
 

@@ -20,12 +20,17 @@ pub(crate) fn utxo_bytes(output_size: usize) -> i64 {
 /// Statistics of one block. The lists are sorted, and exclude the coinbase.
 #[derive(Default)]
 pub(crate) struct BlockStats {
+    /// The fee of each transaction, in satoshis.
     fees: Vec<u64>,
     /// Fee rate (sat/vB) and size of each transaction.
     rates: Vec<(u64, u64)>,
+    /// The size of each transaction, in bytes.
     sizes: Vec<u64>,
+    /// The value of all outputs except the coinbase's, in satoshis.
     total_out: u64,
+    /// The number of inputs, without the coinbase's.
     inputs: usize,
+    /// The number of outputs, including the coinbase's.
     outputs: usize,
     /// Net change in the number of UTXOs.
     pub(crate) utxo_increase: i64,
@@ -75,6 +80,8 @@ impl BlockStats {
         remaining_coins.is_empty().then_some(stats)
     }
 
+    /// The members of the `getblockstats` result that follow from the transactions alone. For a
+    /// block with only a coinbase, the fee and size statistics are 0.
     pub(crate) fn to_json(&self) -> Map<String, Value> {
         let count = u64::try_from(self.fees.len()).unwrap_or(u64::MAX);
         let total_fee: u64 = self.fees.iter().sum();
@@ -111,6 +118,7 @@ impl BlockStats {
         put("total_size", json!(total_size));
         put("total_weight", json!(total_size.saturating_mul(WITNESS_SCALE_FACTOR as u64)));
         put("totalfee", json!(total_fee));
+        // `count` excludes the coinbase.
         put("txs", json!(count + 1));
         put("utxo_increase", json!(self.utxo_increase));
         put("utxo_size_inc", json!(self.utxo_bytes));

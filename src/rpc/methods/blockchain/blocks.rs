@@ -12,8 +12,8 @@ use crate::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optiona
 
 /// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
 const DEFAULT_WINDOW_SECONDS: u32 = 30 * 24 * 60 * 60;
-/// Buffer bytes for each byte of a decoded block. The JSON of a transaction has about ten times its
-/// size.
+/// Bytes of response buffer to reserve for each byte of a block whose transactions are decoded. A
+/// transaction's JSON is about ten times as large as its binary form.
 const JSON_BYTES_PER_BLOCK_BYTE: usize = 12;
 
 pub(crate) static METHODS: &[Method] = &[
@@ -102,6 +102,7 @@ pub(crate) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, Rp
     header_in(call.context.reader(), call, name)
 }
 
+/// Like `known_header`, but looks in `reader`, which may be a snapshot of the chain.
 fn header_in(reader: &ChainReader, call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
     let hash: BlockHash = call.args.required_block_hash(name)?;
     reader.header_info(&hash).ok_or_else(|| RpcError::not_found("Block not found"))
@@ -164,6 +165,7 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
     }
 }
 
+/// Returns only the statistics that `names` lists. Fails on an unknown name.
 fn select_stats(stats: &Map<String, Value>, names: &[Value]) -> RpcResult {
     let mut selected = Map::new();
     for name in names {
@@ -201,6 +203,7 @@ fn block_by_hash_or_height(
     })
 }
 
+/// The full result of `getblockstats`, with sorted keys. `spent` is the block's undo data.
 fn all_stats(
     info: &HeaderInfo,
     block: &Block,

@@ -38,13 +38,17 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getblockchaininfo",
         params: &[],
-        description: "Returns the state of the block chain. Quarry: `chainid` identifies the network, `sync` says why and how far the node is behind, and `conditions` lists what keeps it from working as usual.",
+        description: "Returns the state of the block chain. Quarry: `chainid` identifies the \
+            network, `sync` says why and how far the node is behind, and `conditions` lists what \
+            keeps it from working as usual.",
         result: "{\"chain\": \"str\", \"chainid\": \"hex\", \"blocks\": n, \"headers\": n, \
-\"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"time\": \
-n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": true|false, \
-\"sync\": {\"state\": \"str\", \"height\": n, \"target\": n, \"connecting\": true|false, \"undelivered\": true|false}, \
-\"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \"warnings\": [\"str\", ...], \
-\"conditions\": [{\"name\": \"str\", \"cause\": \"str\", \"remedy\": \"str\"}, ...]} (object)",
+            \"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \
+            \"time\": n, \"mediantime\": n, \"verificationprogress\": n, \
+            \"initialblockdownload\": true|false, \"sync\": {\"state\": \"str\", \"height\": n, \
+            \"target\": n, \"connecting\": true|false, \"undelivered\": true|false}, \
+            \"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \
+            \"warnings\": [\"str\", ...], \"conditions\": [{\"name\": \"str\", \"cause\": \"str\", \
+            \"remedy\": \"str\"}, ...]} (object)",
         run: getblockchaininfo,
     },
     Method {
@@ -69,22 +73,29 @@ n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": tru
             "The block at which to report the deployments (default: the tip)",
         )
         .with_example(SAMPLE_BLOCK)],
-        description: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never active; the others are active from genesis.",
-        result: "{\"hash\": \"hex\", \"height\": n, \"deployments\": {\"<name>\": {\"type\": \"buried\", \"active\": true|false, \"height\"?: n}, ...}} (object)",
+        description: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never \
+            active; the others are active from genesis.",
+        result: "{\"hash\": \"hex\", \"height\": n, \
+            \"deployments\": {\"<name>\": {\"type\": \"buried\", \"active\": true|false, \
+            \"height\"?: n}, ...}} (object)",
         run: getdeploymentinfo,
     },
     Method {
         name: "getdifficulty",
         params: &[],
-        description: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's minimum difficulty.",
+        description: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's \
+            minimum difficulty.",
         result: "n (numeric) the difficulty",
         run: getdifficulty,
     },
     Method {
         name: "getchaintips",
         params: &[],
-        description: "Returns all known chain tips. The status is active, valid-fork, valid-headers (never fully validated, or not since reconsiderblock), headers-only or invalid.",
-        result: "[{\"height\": n, \"hash\": \"hex\", \"branchlen\": n, \"status\": \"str\"}, ...] (array)",
+        description: "Returns all known chain tips. The status is active, valid-fork, \
+            valid-headers (never fully validated, or not since reconsiderblock), headers-only or \
+            invalid.",
+        result: "[{\"height\": n, \"hash\": \"hex\", \"branchlen\": n, \"status\": \"str\"}, ...] \
+            (array)",
         run: getchaintips,
     },
     Method {
@@ -97,14 +108,16 @@ n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": tru
     Method {
         name: "preciousblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        description: "Treats a block as if it had been received before all others with the same work. Quarry: the effect persists across restarts.",
+        description: "Treats a block as if it had been received before all others with the same \
+            work. Quarry: the effect persists across restarts.",
         result: "null",
         run: preciousblock,
     },
     Method {
         name: "reconsiderblock",
         params: &[required("blockhash", Kind::Text, "The block hash")],
-        description: "Clears the invalid status of a block, its ancestors and its descendants. Reverses invalidateblock.",
+        description: "Clears the invalid status of a block, its ancestors and its descendants. \
+            Reverses invalidateblock.",
         result: "null",
         run: reconsiderblock,
     },
@@ -162,6 +175,7 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
     let best_header = reader.best_header();
     let network = call.context.network.as_ref();
     let sync = SyncProgress::with(network, reader);
+    // The fraction of known headers whose blocks are connected. A height plus 1 counts genesis too.
     let share_of_headers = f64::from(tip.height + 1) / f64::from(best_header.height + 1);
     Ok(json!(GetBlockchainInfo {
         chain: reader.spec().name.clone(),
@@ -189,7 +203,8 @@ fn getdifficulty(call: &Call<'_>) -> RpcResult {
     Ok(json!(difficulty(call.context.view().tip().header.bits)))
 }
 
-/// BIP34, BIP66, BIP65 and CSV (BIP68, BIP113) are active from genesis.
+/// Reports the same deployments for every block: BIP34, BIP66, BIP65 and CSV (BIP68, BIP113) are
+/// active from genesis, and segwit and taproot never are.
 fn getdeploymentinfo(call: &Call<'_>) -> RpcResult {
     let tip = call.context.view().tip();
     let (hash, height) = match call.args.block_hash("blockhash")? {
@@ -252,7 +267,8 @@ fn reconsiderblock(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
-/// Total size of the database files, skipping any deleted during the listing.
+/// Total size of the database files in bytes. The figure is only informative, so a file that is
+/// deleted during the listing or a directory that cannot be read counts as 0.
 pub(crate) fn size_on_disk(dir: &Path) -> u64 {
     let Ok(files) = fs::read_dir(dir) else {
         return 0;

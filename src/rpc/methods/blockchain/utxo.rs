@@ -104,6 +104,7 @@ impl MempoolLookup {
     }
 }
 
+/// Looks for the output in the mempool, unless the call excludes it, and then in the UTXO set.
 fn gettxout(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let vout: u32 = call.args.required_integer("n")?;
@@ -126,12 +127,14 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
         return Ok(json!(GetTxOut {
             bestblock: tip.hash,
             confirmations: 0,
+            // The mempool has validated the amount, so the fallback is never used.
             value: DecimalAmount(output.value.check().unwrap_or(Amount::ZERO)),
             script_pubkey: core_types::script_pubkey(&output.script_pubkey, address_version),
             coinbase: false,
         }));
     }
 
+    // `coins` returns one `Option` for each outpoint, which is `None` unless the coin is unspent.
     let Some(coin) = db_read(reader.coins(&[outpoint]))?.pop().flatten() else {
         return Ok(Value::Null);
     };

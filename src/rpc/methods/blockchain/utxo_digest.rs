@@ -50,6 +50,7 @@ impl SetHash {
 /// Accumulates the hash and totals. Coins must be added in outpoint order.
 pub(crate) struct SetDigest {
     hash: SetHash,
+    /// The txid of the previous coin. The coins of a transaction are adjacent in outpoint order.
     last_txid: Option<Txid>,
     /// Database-independent size of the UTXO set.
     pub(crate) bogosize: u64,
@@ -72,7 +73,9 @@ impl SetDigest {
         self.hash.add(outpoint, coin, script_pubkey);
     }
 
-    /// The result key and value of the hash. It is typed as a block hash to display byte-reversed.
+    /// Finishes the hash, and returns it with its key in the result; `None` if no hash was
+    /// requested. The type is `BlockHash` only so that it is displayed byte-reversed, as in Bitcoin
+    /// Core.
     pub(crate) fn hash(self) -> Option<(&'static str, BlockHash)> {
         let (name, hash) = match self.hash {
             SetHash::Serialized(hasher) => ("hash_serialized_3", sha256(&hasher.finalize())),

@@ -52,6 +52,7 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
     let requested: i64 = call.args.integer("nblocks")?.unwrap_or(DEFAULT_BLOCKS.into());
     let reader = &call.context.view();
     let tip_height = reader.tip().height;
+    // A count of 0, or one that is negative or huge, selects all blocks except the genesis block.
     let blocks = match u32::try_from(requested) {
         Ok(0) | Err(_) => tip_height,
         Ok(blocks) => blocks.min(tip_height),
@@ -67,7 +68,8 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
     Ok(json!(true))
 }
 
-/// Fails with the reason why a block or its undo data is corrupt or invalid.
+/// Checks the active-chain block at `height` as thoroughly as the `checklevel` `level` demands. The
+/// error says why the block or its undo data is corrupt or invalid.
 fn verify(reader: &ChainReader, height: u32, level: i64) -> Result<(), Box<dyn Error>> {
     let missing = |what: &str| format!("the {what} is missing");
     let hash = reader.hash_at(height).ok_or_else(|| missing("block"))?;
@@ -96,6 +98,7 @@ fn verify(reader: &ChainReader, height: u32, level: i64) -> Result<(), Box<dyn E
         median_time_past,
         median_time_at: &|height| reader.median_time_at(height),
     };
+    // Treat no transaction as already verified, so that every signature check is returned.
     let is_verified = |_: &Txid| false;
     let effect = connect_block(spec, &checked, &context, &coins, &is_verified)?;
     if effect.undo != undo {

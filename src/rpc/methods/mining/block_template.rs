@@ -33,6 +33,7 @@ const EXPIRY_SECONDS: u64 = 120;
 /// Buffer space in the response for the fields of a transaction besides its `data`.
 const OTHER_FIELDS_BYTES: usize = 256;
 
+/// The result of `getblocktemplate`. BIP22 and BIP23 define the fields.
 #[derive(Serialize)]
 struct GetBlockTemplate {
     capabilities: &'static [&'static str],
@@ -59,6 +60,7 @@ struct GetBlockTemplate {
     expires: u64,
 }
 
+/// A transaction of a template.
 #[derive(Serialize)]
 struct TemplateEntry {
     data: String,
@@ -71,6 +73,8 @@ struct TemplateEntry {
     weight: u64,
 }
 
+/// Validates a proposed block, or returns a template. With a `longpollid`, it first waits until the
+/// template that had this ID is outdated.
 pub(crate) fn getblocktemplate(call: &Call<'_>) -> RpcResult {
     let empty_request = Map::new();
     let request = call.args.object("template_request").unwrap_or(&empty_request);
@@ -97,6 +101,7 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
     if context.spec().is_regtest() {
         return Ok(());
     }
+    // A node whose configured peers have all turned out to be itself has nobody to wait for.
     let expects_peers = context.expects_peers && !network.diagnosis().has_only_itself;
     if expects_peers && network.status().borrow().peers == 0 {
         let message = "Quarry is not connected!";
@@ -131,6 +136,7 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
     }
 }
 
+/// Builds a template on the current tip and serializes it.
 fn template(call: &Call<'_>) -> RpcResult {
     let context = call.context;
     let now = context.now();
@@ -151,6 +157,8 @@ fn template(call: &Call<'_>) -> RpcResult {
     call.sized_result(&result, bytes + OTHER_FIELDS_BYTES)
 }
 
+/// Converts a template to its result. `changes` is the mempool's change counter from before the
+/// template was built, and `now` is the Unix time.
 fn describe_template(
     spec: &ChainSpec,
     template: &Template,
@@ -244,6 +252,7 @@ fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
     call.check_cancelled()
 }
 
+/// Completes once `tip` is no longer the chain's tip.
 async fn tip_changes(context: &Arc<RpcContext>, tip: &BlockHash) {
     let mut events = context.chain.subscribe();
     while context.reader().tip().hash == *tip {
@@ -252,6 +261,9 @@ async fn tip_changes(context: &Arc<RpcContext>, tip: &BlockHash) {
     }
 }
 
+/// Completes once the mempool's change counter differs from `changes`, but not before
+/// `external_fee_interval` has passed. The delay keeps a busy mempool from ending every poll at
+/// once.
 async fn transactions_change(context: &Arc<RpcContext>, changes: u64) {
     sleep(external_fee_interval(context.spec())).await;
     let mut changed = context.mempool.changed();

@@ -58,7 +58,8 @@ fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
     Ok(json!(hash_rate(reader, last_height, blocks)))
 }
 
-/// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps.
+/// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps, in
+/// hashes per second. It is 0 if the span is 0 or the chain lacks the blocks.
 pub(crate) fn hash_rate(reader: &ChainReader, height: u32, blocks: u32) -> f64 {
     let first = height.saturating_sub(blocks);
     let header_at = |height| reader.header_info(&reader.hash_at(height)?);

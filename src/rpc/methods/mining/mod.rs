@@ -1,4 +1,8 @@
 //! Mining methods: templates, block and header submission, and miner status.
+//!
+//! A miner is *paced* if it runs at a set hash rate instead of at full speed. A *guest* is a node
+//! that has joined a network of paced miners from outside. Its hash rate is limited, by default to
+//! a small *share* of the network's rate.
 
 pub(crate) mod block_template;
 pub(crate) mod hash_rate;
@@ -46,10 +50,10 @@ pub(crate) static METHODS: &[Method] = &[
         description: "Returns the current and next difficulty and the estimated network hash \
             rate. Quarry: `miner` holds the result of getminingstatus.",
         result: "{\"blocks\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\", \
-\"networkhashps\": n, \"miner\": {...}, \"pooledtx\": n, \"blockmintxfee\": n, \"chain\": \
-\"str\", \"next\": {\"height\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\"}, \
-\"warnings\": [\"str\", ...], \"currentblockweight\"?: n (of the last block template), \
-\"currentblocktx\"?: n} (object)",
+            \"networkhashps\": n, \"miner\": {...}, \"pooledtx\": n, \"blockmintxfee\": n, \
+            \"chain\": \"str\", \"next\": {\"height\": n, \"bits\": \"hex\", \"difficulty\": n, \
+            \"target\": \"hex\"}, \"warnings\": [\"str\", ...], \"currentblockweight\"?: n (of the \
+            last block template), \"currentblocktx\"?: n} (object)",
         run: getmininginfo,
     },
     Method {
@@ -98,8 +102,8 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "dummy",
                 Kind::Any,
-                "Quarry: \"batch\" returns before the block is synced to disk. Other values, such as \
-                 BIP22's object, are ignored",
+                "Quarry: \"batch\" returns before the block is synced to disk. Other values, such \
+                 as BIP22's object, are ignored",
             ),
         ],
         description: "Submits a new block.",
@@ -131,11 +135,13 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
     Ok(json!(info))
 }
 
+/// The result of `getmininginfo`, without the fields that describe the last block template.
 fn mining_info(call: &Call<'_>, mempool_count: usize) -> GetMiningInfo {
     let reader = &call.context.view();
     let tip = reader.tip();
     let parent = reader.parent_context();
     let now = u32::try_from(call.context.now()).unwrap_or(u32::MAX);
+    // The next block's target can depend on its timestamp, which must exceed the median time past.
     let next_time = now.max(parent.median_time_past.saturating_add(1));
     let next_bits = required_bits(reader.spec(), &parent, next_time).bits;
     GetMiningInfo {
@@ -177,6 +183,7 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
         .transpose()
         .map_err(|error| RpcError::invalid_parameter(format!("rate: {error}")))?;
     check_guest_limit(call, rate)?;
+    // A miner without a payout address cannot mine, so it counts as off.
     let Some(miner) = call.context.miner.as_ref().filter(|miner| miner.status().payout.is_some())
     else {
         let message = "The CPU miner is off; restart the node with --hash-rate 0";
@@ -202,6 +209,7 @@ fn check_guest_limit(call: &Call<'_>, rate: Option<HashRate>) -> Result<(), RpcE
     Err(RpcError::new(code::MISC_ERROR, message))
 }
 
+/// The result of `getminingstatus`. A node without a CPU miner reports an idle one.
 fn miner_status(call: &Call<'_>) -> GetMiningStatus {
     let Some(miner) = &call.context.miner else {
         return GetMiningStatus {
@@ -269,12 +277,14 @@ fn getstratuminfo(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-/// Follows Bitcoin Core's `submitblock` and `BIP22ValidationResult`.
+/// Submits a block, and reports the outcome like Bitcoin Core's `BIP22ValidationResult`. An invalid
+/// block is not an RPC error: its reject reason is the result.
 fn submitblock(call: &Call<'_>) -> RpcResult {
     const FAILED: &str = "Block decode failed";
     let block: Block = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
     let is_empty = block.transactions.is_empty();
     let mut block = PreparedBlock::received(block.into());
+    // Quarry gives BIP22's unused parameter a meaning: "batch" skips the wait for the disk sync.
     if call.args.text("dummy") == Some("batch") {
         block = block.defer_sync();
     }

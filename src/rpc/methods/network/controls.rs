@@ -1,4 +1,8 @@
 //! Controls for experiments: allowed peers and link shaping.
+//!
+//! The *allowed peers* are the only ones that may connect, which lets a test partition a network.
+//! *Link shaping* adds latency and jitter to what the node sends to a peer, and limits the
+//! bandwidth.
 
 use std::time::Duration;
 
@@ -92,6 +96,8 @@ fn getallowedpeers(call: &Call<'_>) -> RpcResult {
     Ok(json!(allowed_list(controls.allowed.as_deref())))
 }
 
+/// Formats the allowed peers as `setallowedpeers` accepts them. `None` means that all peers may
+/// connect.
 pub(super) fn allowed_list(allowed: Option<&[AllowedPeer]>) -> Option<Vec<String>> {
     allowed.map(|list| list.iter().map(ToString::to_string).collect())
 }
@@ -112,7 +118,7 @@ fn setallowedpeers(call: &Call<'_>) -> RpcResult {
 }
 
 fn leaseallowedpeers(call: &Call<'_>) -> RpcResult {
-    let seconds: u32 = call.args.integer("seconds")?.unwrap_or_default();
+    let seconds: u32 = call.args.required_integer("seconds")?;
     let lease = network(call)?.lease_allowed_peers(Duration::from_secs(seconds.into()));
     Ok(json!(call.runtime.block_on(lease)))
 }
@@ -129,6 +135,7 @@ fn getlinks(call: &Call<'_>) -> RpcResult {
     Ok(json!(links))
 }
 
+/// Formats a link rule as `setlinks` accepts it.
 pub(super) fn describe(rule: &LinkRule) -> LinkEntry {
     let shape = rule.shape();
     LinkEntry {
@@ -157,6 +164,7 @@ fn setlinks(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
+/// Parses one element of the `links` argument of `setlinks`.
 fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
     let (Some(fields), Some(peer)) = (entry.as_object(), entry["peer"].as_str()) else {
         return Err(RpcError::wrong_type(
@@ -167,7 +175,7 @@ fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
         return Err(RpcError::wrong_type(format!("Unexpected key {}", excerpt(key))));
     }
 
-    // The casts saturate, and the rule rejects values that large.
+    // A huge number saturates in a cast to `u64`. `LinkRule::new` then rejects such a delay.
     let delay = |name: &str| -> Result<Duration, RpcError> {
         let millis = non_negative(entry, name)?.unwrap_or(0.0);
         Ok(Duration::from_nanos((millis * f64::from(NANOS_PER_MILLI)).round() as u64))

@@ -46,24 +46,32 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getnetworkinfo",
         params: &[],
-        description: "Returns the state of P2P networking. `version` is the Bitcoin Core version whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use their own protocol, so `protocolversion` refers only to the block and transaction formats.",
-        result: "{\"version\": n, \"subversion\": \"str\", \"protocolversion\": n, \"localservices\": \"hex\", \
-\"localservicesnames\": [\"str\", ...], \"localrelay\": true|false, \"timeoffset\": n, \"networkactive\": true|false, \
-\"connections\": n, \"connections_in\": n, \"connections_out\": n, \"networks\": [{\"name\": \"str\", \"limited\": true|false, \
-\"reachable\": true|false, \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \"relayfee\": n, \
-\"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \"port\": n, \"score\": n}, ...], \
-\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"invitation\"?: \"str\" (Quarry: the argument of up --join), \
-        \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
-\"warnings\": [\"str\", ...]} (object)",
+        description: "Returns the state of P2P networking. `version` is the Bitcoin Core version \
+            whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use \
+            their own protocol, so `protocolversion` refers only to the block and transaction \
+            formats.",
+        result: "{\"version\": n, \"subversion\": \"str\", \"protocolversion\": n, \
+            \"localservices\": \"hex\", \"localservicesnames\": [\"str\", ...], \
+            \"localrelay\": true|false, \"timeoffset\": n, \"networkactive\": true|false, \
+            \"connections\": n, \"connections_in\": n, \"connections_out\": n, \
+            \"networks\": [{\"name\": \"str\", \"limited\": true|false, \"reachable\": true|false, \
+            \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \
+            \"relayfee\": n, \"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \
+            \"port\": n, \"score\": n}, ...], \"multiaddresses\": [\"str\", ...] (Quarry: values \
+            for --peer), \"invitation\"?: \"str\" (Quarry: the argument of up --join), \
+            \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
+            \"warnings\": [\"str\", ...]} (object)",
         run: getnetworkinfo,
     },
     Method {
         name: "getnettotals",
         params: &[],
-        description: "Returns the bytes sent and received since startup. Counts stream payloads of authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
-        result: "{\"totalbytesrecv\": n, \"totalbytessent\": n, \"timemillis\": n, \"uploadtarget\": {\"timeframe\": n, \
-\"target\": n, \"target_reached\": true|false, \"serve_historical_blocks\": true|false, \"bytes_left_in_cycle\": n, \
-\"time_left_in_cycle\": n}} (object)",
+        description: "Returns the bytes sent and received since startup. Counts stream payloads of \
+            authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
+        result: "{\"totalbytesrecv\": n, \"totalbytessent\": n, \"timemillis\": n, \
+            \"uploadtarget\": {\"timeframe\": n, \"target\": n, \"target_reached\": true|false, \
+            \"serve_historical_blocks\": true|false, \"bytes_left_in_cycle\": n, \
+            \"time_left_in_cycle\": n}} (object)",
         run: getnettotals,
     },
     Method {
@@ -81,31 +89,43 @@ pub(crate) static METHODS: &[Method] = &[
                 "Return only ipv4 or only ipv6 addresses (default: both)",
             ),
         ],
-        description: "Returns a random sample of the address book, spread over network groups. Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
-        result: "[{\"time\": n, \"services\": n, \"address\": \"str\", \"port\": n, \"network\": \"str\", \"peerid\": \"str\", \
-\"multiaddress\": \"str\"}, ...] (array)",
+        description: "Returns a random sample of the address book, spread over network groups. \
+            Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
+        result: "[{\"time\": n, \"services\": n, \"address\": \"str\", \"port\": n, \
+            \"network\": \"str\", \"peerid\": \"str\", \"multiaddress\": \"str\"}, ...] (array)",
         run: getnodeaddresses,
     },
     Method {
         name: "getpeerinfo",
         params: &[],
-        description: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `addr_rate_limited`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
-        result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \"services\": \"hex\", \
-\"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \
-\"bytesrecv\": n, \"conntime\": n, \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \"subver\": \"str\", \
-\"inbound\": true|false, \"startingheight\": n, \"presynced_headers\": n (-1 outside headers presync), \"synced_headers\": n, \"synced_blocks\": n, \"connection_type\": \"str\", \
-\"peerid\": \"str\", \"best_hash\": \"hex\", \"chainwork\": \"hex\", \"score\": n, \"gossip_score\": n, \
-\"messages_received\": n, \"messages_sent\": n, \"multiaddress\": \"str\", \"addrbind\": \"str\", \"last_transaction\": n, \
-\"last_block\": n, \"bip152_hb_to\": true|false, \"bip152_hb_from\": true|false, \"inflight\": [n, ...], \"permissions\": [\"str\", ...], \
-\"addr_relay_enabled\": true|false, \"addr_processed\": n, \"addr_rate_limited\": n, \
-\"minfeefilter\": n, \"bytessent_per_msg\": {\"<message>\": n, ...}, \"bytesrecv_per_msg\": {\"<message>\": n, ...}, \
-\"transport_protocol_type\": \"str\", \"session_id\": \"str\"}, ...] (array)",
+        description: "Returns data about each connected peer. Bytes are counted as in \
+            `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` \
+            (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, \
+            `last_transaction`, `last_block`, `inflight`, `addr_rate_limited`, `permissions`, \
+            `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
+        result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \
+            \"services\": \"hex\", \"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \
+            \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \"bytesrecv\": n, \"conntime\": n, \
+            \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \
+            \"subver\": \"str\", \"inbound\": true|false, \"startingheight\": n, \
+            \"presynced_headers\": n (-1 outside headers presync), \"synced_headers\": n, \
+            \"synced_blocks\": n, \"connection_type\": \"str\", \"peerid\": \"str\", \
+            \"best_hash\": \"hex\", \"chainwork\": \"hex\", \"score\": n, \"gossip_score\": n, \
+            \"messages_received\": n, \"messages_sent\": n, \"multiaddress\": \"str\", \
+            \"addrbind\": \"str\", \"last_transaction\": n, \"last_block\": n, \
+            \"bip152_hb_to\": true|false, \"bip152_hb_from\": true|false, \"inflight\": [n, ...], \
+            \"permissions\": [\"str\", ...], \"addr_relay_enabled\": true|false, \
+            \"addr_processed\": n, \"addr_rate_limited\": n, \"minfeefilter\": n, \
+            \"bytessent_per_msg\": {\"<message>\": n, ...}, \
+            \"bytesrecv_per_msg\": {\"<message>\": n, ...}, \"transport_protocol_type\": \"str\", \
+            \"session_id\": \"str\"}, ...] (array)",
         run: getpeerinfo,
     },
     Method {
         name: "ping",
         params: &[],
-        description: "Has no effect: peers are already pinged every few seconds. See getpeerinfo for the results.",
+        description: "Has no effect: peers are already pinged every few seconds. See getpeerinfo \
+            for the results.",
         result: "null",
         run: ping,
     },
@@ -116,7 +136,8 @@ pub(crate) static METHODS: &[Method] = &[
             Kind::Boolean,
             "true to enable networking, false to close all connections and reject new ones",
         )],
-        description: "Enables or disables all P2P activity. Partitions that mine separately fork, and reorg when they reconnect.",
+        description: "Enables or disables all P2P activity. Partitions that mine separately fork, \
+            and reorg when they reconnect.",
         result: "true|false (boolean) the new state",
         run: setnetworkactive,
     },
@@ -152,6 +173,8 @@ fn getconnectioncount(call: &Call<'_>) -> RpcResult {
     Ok(json!(peers))
 }
 
+/// Reports the state of networking. If networking is disabled, the result describes an inactive
+/// network without peers.
 fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     let network = call.context.network.as_ref();
     let status = network.map(|network| network.status().borrow().clone());
@@ -220,6 +243,7 @@ fn subversion() -> String {
 
 /// The IP address and port of a multiaddress such as `/ip4/10.0.0.7/tcp/7667`.
 pub(crate) fn socket(multiaddress: &str) -> Option<(IpAddr, u16)> {
+    // Skip the empty part before the first slash, and the protocol name (`ip4` or `ip6`).
     let mut parts = multiaddress.split('/').skip(2);
     let address = parts.next()?.parse().ok()?;
     if !matches!(parts.next()?, "tcp" | "udp") {
@@ -238,6 +262,7 @@ pub(crate) fn socket_text(multiaddress: &str) -> String {
 }
 
 fn ping(call: &Call<'_>) -> RpcResult {
+    // There is nothing to send, but the call still fails if networking is disabled.
     network(call)?;
     Ok(Value::Null)
 }
@@ -303,6 +328,7 @@ fn getnettotals(call: &Call<'_>) -> RpcResult {
     }))
 }
 
+/// Converts a peer to its entry in `getpeerinfo`. `now` is the Unix time.
 fn peer_entry(peer: PeerInfo, now: u64) -> PeerEntry {
     let seconds = |milliseconds| Duration::from_millis(milliseconds).as_secs_f64();
     let connection_type = if peer.inbound {

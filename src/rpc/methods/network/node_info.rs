@@ -1,4 +1,8 @@
 //! `getnodeinfo`: what a controller on another host needs to know about a node.
+//!
+//! A controller is a program, such as Quarry's lab, that runs experiments on nodes over RPC. It
+//! changes a node's allowed peers, link delays and hash rate. The result includes the values with
+//! which the node was started, so that the controller can restore them.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,9 +18,16 @@ use crate::schema::method::{Call, Method, RpcResult};
 pub(super) const GET_NODE_INFO: Method = Method {
     name: "getnodeinfo",
     params: &[],
-    description: "Quarry: returns the node's identity, listen addresses and system time, which `setmocktime` does not change, and its regtest settings. `configured` holds the arguments of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
-    result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \"chainid\": \"hex\", \"networkkey\"?: true|false (present if the network is private), \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \
-\"time\": n (Unix seconds), \"uptime\": n (seconds), \"mocktime\": n (0 for the system clock), \"automine\": true|false, \"blocktime\": n|null (seconds), \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \"hashrate\": n|null}} (object)",
+    description: "Quarry: returns the node's identity, listen addresses and system time, which \
+        `setmocktime` does not change, and its regtest settings. `configured` holds the arguments \
+        of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
+    result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \
+        \"chainid\": \"hex\", \"networkkey\"?: true|false (present if the network is private), \
+        \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \"time\": n (Unix seconds), \
+        \"uptime\": n (seconds), \"mocktime\": n (0 for the system clock), \
+        \"automine\": true|false, \"blocktime\": n|null (seconds), \
+        \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \
+        \"hashrate\": n|null}} (object)",
     run: getnodeinfo,
 };
 
@@ -24,7 +35,9 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
     let context = call.context;
     let network = network(call)?;
     let spec = context.spec();
+    // This deliberately bypasses the mock time. A system clock set before 1970 is reported as 0.
     let system_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    // A node without a miner mines no blocks automatically, which is what the default says.
     let auto_mining = context.miner.as_ref().map(MinerHandle::auto_mining).unwrap_or_default();
     Ok(json!(GetNodeInfo {
         name: context.name.clone(),

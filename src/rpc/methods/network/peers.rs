@@ -67,16 +67,17 @@ pub(crate) static METHODS: &[Method] = &[
             "Return only this peer, as passed to addnode (default: all)",
         )],
         description: "Returns the manual peers and their connection status.",
-        result: "[{\"addednode\": \"str\", \"connected\": true|false, \"addresses\": [{\"address\": \"str\", \
-\"connected\": \"str\" (inbound or outbound)}, ...]}, ...] (array)",
+        result: "[{\"addednode\": \"str\", \"connected\": true|false, \
+            \"addresses\": [{\"address\": \"str\", \"connected\": \"str\" (inbound or outbound)}, \
+            ...]}, ...] (array)",
         run: getaddednodeinfo,
     },
     Method {
         name: "listbanned",
         params: &[],
         description: "Lists all bans. Quarry: `address` is a peer ID for bans by peer ID.",
-        result: "[{\"address\": \"str\", \"ban_created\": n, \"banned_until\": n, \"ban_duration\": n, \
-\"time_remaining\": n}, ...] (array)",
+        result: "[{\"address\": \"str\", \"ban_created\": n, \"banned_until\": n, \
+            \"ban_duration\": n, \"time_remaining\": n}, ...] (array)",
         run: listbanned,
     },
     Method {
@@ -165,6 +166,7 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
 fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
     let mut added = call.runtime.block_on(network(call)?.added_peers());
     if let Some(node) = call.args.text("node").map(trim) {
+        // An address that does not parse becomes `None`, and so matches no peer.
         let node = canonical_peer_address(node);
         added.retain(|peer| Some(&peer.address) == node.as_ref());
         if added.is_empty() {
@@ -221,6 +223,8 @@ fn setban(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
+/// Bans `target` for the time that the call's arguments give. Fails if it is already banned, or if
+/// it is a manual or an allowed peer.
 fn add_ban(call: &Call<'_>, network: &NetworkHandle, target: BanTarget) -> Result<(), RpcError> {
     let until = ban_expiry(call)?;
     let target_text = target.to_string();

@@ -15,20 +15,24 @@ use crate::json::raw_transaction::{
 use crate::schema::method::{Call, Kind, Method, RpcResult, required};
 
 /// An example transaction with one input and one output.
-const SAMPLE_TX: &str = r#""0200000001aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0000000000fdffffff0140420f00000000001976a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac00000000""#;
+const SAMPLE_TX: &str = "\"0200000001\
+    aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0000000000fdffffff\
+    0140420f00000000001976a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac00000000\"";
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "combinerawtransaction",
         params: &[required("txs", Kind::List, "The hex-encoded, partially signed transactions")],
-        description: "Combines partially signed copies of one transaction into a single transaction.",
+        description: "Combines partially signed copies of one transaction into a single \
+            transaction.",
         result: "\"hex\" (string) the transaction",
         run: combinerawtransaction,
     },
     Method {
         name: "createrawtransaction",
         params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION],
-        description: "Creates an unsigned transaction. The inputs are not checked, and the transaction is neither stored nor broadcast.",
+        description: "Creates an unsigned transaction. The inputs are not checked, and the \
+            transaction is neither stored nor broadcast.",
         result: "\"hex\" (string) the transaction",
         run: createrawtransaction,
     },
@@ -40,8 +44,9 @@ pub(crate) static METHODS: &[Method] = &[
             ISWITNESS,
         ],
         description: "Decodes a hex-encoded transaction.",
-        result: "{\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \
-\"vin\": [{...}, ...], \"vout\": [{\"value\": *, \"n\": n, \"scriptPubKey\": {...}}, ...]} (object)",
+        result: "{\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \"size\": n, \"vsize\": n, \
+            \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \"vout\": [{\"value\": *, \
+            \"n\": n, \"scriptPubKey\": {...}}, ...]} (object)",
         run: decoderawtransaction,
     },
     Method {
@@ -49,7 +54,8 @@ pub(crate) static METHODS: &[Method] = &[
         params: &[required("hexstring", Kind::Text, "The hex-encoded script")
             .with_example(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
         description: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
-        result: "{\"asm\": \"str\", \"desc\": \"str\", \"address\"?: \"str\", \"type\": \"str\"} (object)",
+        result: "{\"asm\": \"str\", \"desc\": \"str\", \"address\"?: \"str\", \"type\": \"str\"} \
+            (object)",
         run: decodescript,
     },
 ];
@@ -77,6 +83,8 @@ fn decodescript(call: &Call<'_>) -> RpcResult {
     Ok(decoded)
 }
 
+/// Gives each input the first valid signature that any of the copies has for it. An input that no
+/// copy has signed stays unsigned.
 fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
     let mut copies = Vec::new();
     for value in call.args.list("txs").unwrap_or_default() {

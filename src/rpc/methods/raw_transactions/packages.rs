@@ -25,8 +25,11 @@ pub(crate) static METHODS: &[Method] = &[
             MAX_FEE_RATE,
             MAX_BURN_AMOUNT,
         ],
-        description: "Submits a child and its parents to the mempool. Parents below the minimum fee rate are accepted if the child pays for them.",
-        result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \"replaced-transactions\": [\"txid\", ...]} (object)",
+        description: "Submits a child and its parents to the mempool. Parents below the minimum \
+            fee rate are accepted if the child pays for them.",
+        result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \
+            \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \
+            \"replaced-transactions\": [\"txid\", ...]} (object)",
         run: submitpackage,
     },
     Method {
@@ -39,8 +42,11 @@ pub(crate) static METHODS: &[Method] = &[
             ),
             MAX_FEE_RATE,
         ],
-        description: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
-        result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \"package-error\"?: \"str\"}, ...] (array)",
+        description: "Tests whether the mempool would accept the transactions, without submitting \
+            them. Each may spend outputs of earlier ones.",
+        result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \
+            \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \
+            \"package-error\"?: \"str\"}, ...] (array)",
         run: testmempoolaccept,
     },
 ];
@@ -75,6 +81,7 @@ fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
     Ok(json!(entries))
 }
 
+/// The entry of `testmempoolaccept` for a transaction that the mempool has tested.
 fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAcceptEntry {
     let mut entry = MempoolAcceptEntry::untested(txid);
     entry.allowed = Some(response.is_ok());
@@ -94,7 +101,8 @@ fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAc
     entry
 }
 
-/// The fees of a transaction that was accepted at the combined `rate` of the transactions `included`.
+/// The fees of a transaction that was accepted at the combined `rate` of the transactions
+/// `included`.
 fn effective_fees(base: Amount, rate: FeeRate, included: &[Txid]) -> EffectiveFees {
     EffectiveFees {
         base: DecimalAmount(base),
@@ -146,6 +154,7 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
     }))
 }
 
+/// One transaction's entry in the `tx-results` of `submitpackage`.
 fn package_entry(
     txid: &Txid,
     response: &Result<Accepted, RejectError>,

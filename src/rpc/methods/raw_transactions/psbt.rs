@@ -65,7 +65,8 @@ pub(crate) const JOINPSBTS: Method = Method {
         "Two or more base64-encoded version 0 PSBTs with no inputs in common",
     )
     .with_example(r#"["PSBT1", "PSBT2"]"#)],
-    description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
+    description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without \
+        signatures.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: joinpsbts,
 };
@@ -80,7 +81,8 @@ pub(crate) const FINALIZEPSBT: Method = Method {
             "Return the final transaction if the PSBT is complete (default: true)",
         ),
     ],
-    description: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction ready for sendrawtransaction.",
+    description: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction \
+        ready for sendrawtransaction.",
     result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
     run: finalizepsbt,
 };
@@ -112,7 +114,8 @@ pub(crate) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
         let Some(outpoint) = psbt.point(input) else {
             continue;
         };
-        // Avoid `Psbt::state` here: it verifies the signature, which is slow and irrelevant.
+        // Skip an input that is final or whose coin is already known. `Psbt::state` would tell
+        // that too, but it also verifies the signature, which is slow.
         if psbt.is_final(input) || psbt.coin(input).is_some() {
             continue;
         }

@@ -20,7 +20,8 @@ pub(crate) const DESCRIPTORPROCESSPSBT: Method = Method {
         required(
             "descriptors",
             Kind::List,
-            "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes. Descriptors with private keys sign",
+            "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each \
+             with up to 20000 indexes. Descriptors with private keys sign",
         ),
         SIGHASH_TYPE,
         optional(
@@ -31,7 +32,8 @@ pub(crate) const DESCRIPTORPROCESSPSBT: Method = Method {
         .with_default("true"),
         optional("finalize", Kind::Boolean, "Finalize signed inputs").with_default("true"),
     ],
-    description: "Updates a PSBT from the chain, the mempool and the given descriptors, and signs it with their private keys. The keys are not stored.",
+    description: "Updates a PSBT from the chain, the mempool and the given descriptors, and signs \
+        it with their private keys. The keys are not stored.",
     result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: descriptorprocesspsbt,
 };
@@ -43,10 +45,12 @@ pub(crate) const UTXOUPDATEPSBT: Method = Method {
         optional(
             "descriptors",
             Kind::List,
-            "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
+            "Up to 100 descriptors or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each \
+             with up to 20000 indexes",
         ),
     ],
-    description: "Updates a PSBT with previous transactions from the chain and the mempool, and with derivation paths from the given descriptors.",
+    description: "Updates a PSBT with previous transactions from the chain and the mempool, and \
+        with derivation paths from the given descriptors.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: utxoupdatepsbt,
 };
@@ -54,7 +58,9 @@ pub(crate) const UTXOUPDATEPSBT: Method = Method {
 /// What the descriptors add to a PSBT.
 #[derive(Clone, Copy)]
 struct Additions {
+    /// Whether to add each key's master fingerprint and BIP32 derivation path.
     key_origins: bool,
+    /// Whether to sign with the descriptors that have private keys.
     signatures: bool,
 }
 

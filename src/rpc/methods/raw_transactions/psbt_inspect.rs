@@ -21,18 +21,27 @@ pub(crate) const DECODEPSBT: Method = Method {
     name: "decodepsbt",
     params: &[PSBT],
     description: "Decodes a base64-encoded PSBT.",
-    result: "{\"tx\": {...}, \"global_xpubs\": [...], \"tx_version\"?: n, \"fallback_locktime\"?: n, \"input_count\"?: n, \"output_count\"?: n, \"inputs_modifiable\"?: true|false, \"outputs_modifiable\"?: true|false, \"has_sighash_single\"?: true|false, \"psbt_version\": n, \"proprietary\": [...], \"unknown\": {...}, \"inputs\": [{...}, ...], \"outputs\": [{...}, ...], \"fee\"?: n} (object)",
+    result: "{\"tx\": {...}, \"global_xpubs\": [...], \"tx_version\"?: n, \
+        \"fallback_locktime\"?: n, \"input_count\"?: n, \"output_count\"?: n, \
+        \"inputs_modifiable\"?: true|false, \"outputs_modifiable\"?: true|false, \
+        \"has_sighash_single\"?: true|false, \"psbt_version\": n, \"proprietary\": [...], \
+        \"unknown\": {...}, \"inputs\": [{...}, ...], \"outputs\": [{...}, ...], \"fee\"?: n} \
+        (object)",
     run: decodepsbt,
 };
 
 pub(crate) const ANALYZEPSBT: Method = Method {
     name: "analyzepsbt",
     params: &[PSBT],
-    description: "Returns the status of a PSBT and its inputs, and the next role that must process it.",
-    result: "{\"inputs\": [{\"has_utxo\": true|false, \"is_final\": true|false, \"missing\"?: {...}, \"next\": \"str\"}, ...], \"estimated_vsize\"?: n, \"estimated_feerate\"?: n, \"fee\"?: n, \"next\": \"str\"} (object)",
+    description: "Returns the status of a PSBT and its inputs, and the next role that must process \
+        it.",
+    result: "{\"inputs\": [{\"has_utxo\": true|false, \"is_final\": true|false, \
+        \"missing\"?: {...}, \"next\": \"str\"}, ...], \"estimated_vsize\"?: n, \
+        \"estimated_feerate\"?: n, \"fee\"?: n, \"next\": \"str\"} (object)",
     run: analyzepsbt,
 };
 
+/// The `bip32_derivs` array of an input or output.
 fn describe_keys(keys: &[PsbtKey]) -> Value {
     let describe = |key: &PsbtKey| {
         json!({
@@ -132,6 +141,7 @@ fn put_version_2_fields(response: &mut Value, psbt: &Psbt, address_version: u8) 
     }
     for (index, output) in tx.outputs.iter().enumerate() {
         let fields = &mut response["outputs"][index];
+        // BIP370 stores the amount as a signed 64-bit integer.
         fields["amount"] = signed_amount(output.value.0.cast_signed().into());
         fields["script"] = json!(core_types::script_pubkey(&output.script_pubkey, address_version));
     }

@@ -44,10 +44,11 @@ pub(crate) static METHODS: &[Method] = &[
         description: "Returns a transaction from the mempool, the active chain or the given \
             block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
         result: "\"hex\" (string), or {\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \
-\"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \"vout\": \
-[{...}, ...], \"fee\"?: n, \"hex\": \"hex\", \"in_active_chain\"?: true|false (present if \
-blockhash is given), \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: n, \
-\"blocktime\"?: n} (object)",
+            \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \
+            \"vout\": [{...}, ...], \"fee\"?: n, \"hex\": \"hex\", \
+            \"in_active_chain\"?: true|false (present if blockhash is given), \
+            \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: n, \"blocktime\"?: n} \
+            (object)",
         run: getrawtransaction,
     },
     Method {
@@ -103,8 +104,9 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
     call.typed_result(&result)
 }
 
-/// Searches the chain, then the mempool. Only a miss waits for the mempool thread, because the
-/// transaction may be on its way between the two.
+/// Finds a transaction in the active chain or the mempool. The first attempt uses the mempool's
+/// cache, which needs no wait for the mempool thread. It can miss a transaction that is just moving
+/// between the chain and the mempool, so a second attempt reads both at the same tip.
 fn find(call: &Call<'_>, txid: Txid) -> Result<LocatedTx, RpcError> {
     let cached = call.context.mempool.get_cached(&txid);
     if let Some(located) = find_at(call.context.view(), &txid, cached.as_deref())? {
@@ -133,6 +135,7 @@ fn find_at(
     Ok(Some(LocatedTx { view, tx: location.tx, position: Some(position) }))
 }
 
+/// Finds a transaction in the block `hash`, which may be on a fork.
 fn find_in_block(call: &Call<'_>, txid: Txid, hash: BlockHash) -> Result<LocatedTx, RpcError> {
     let view = call.context.view();
     if view.header_info(&hash).is_none() {
@@ -178,6 +181,7 @@ fn spent_coins(located: &LocatedTx) -> Result<Option<Vec<Coin>>, RpcError> {
 }
 
 fn sendrawtransaction(call: &Call<'_>) -> RpcResult {
+    // A single call is a batch of one, which yields exactly one result.
     send_batch(std::slice::from_ref(call))
         .pop()
         .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))

@@ -19,7 +19,8 @@ use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, requ
 pub(crate) const PREVTXS: Param = optional(
     "prevtxs",
     Kind::List,
-    "Previous outputs that are not in the chain, each as {\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"amount\": n}",
+    "Previous outputs that are not in the chain, each as {\"txid\": \"hex\", \"vout\": n, \
+     \"scriptPubKey\": \"hex\", \"amount\": n}",
 );
 
 pub(crate) const SIGHASH_TYPE: Param = optional(
@@ -28,7 +29,9 @@ pub(crate) const SIGHASH_TYPE: Param = optional(
     "The signature hash type: only \"ALL\" and \"DEFAULT\" are supported",
 );
 
-pub(crate) const SIGN_RESULT: &str = "{\"hex\": \"hex\", \"complete\": true|false, \"errors\"?: [{\"txid\": \"hex\", \"vout\": n, \"witness\": [...], \"scriptSig\": \"hex\", \"sequence\": n, \"error\": \"str\"}, ...]} (object)";
+pub(crate) const SIGN_RESULT: &str = "{\"hex\": \"hex\", \"complete\": true|false, \
+    \"errors\"?: [{\"txid\": \"hex\", \"vout\": n, \"witness\": [...], \"scriptSig\": \"hex\", \
+    \"sequence\": n, \"error\": \"str\"}, ...]} (object)";
 
 pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
     name: "signrawtransactionwithkey",
@@ -43,6 +46,7 @@ pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
     run: signrawtransactionwithkey,
 };
 
+/// Parses a private key in this network's WIF encoding.
 pub(crate) fn parse_private_key(call: &Call<'_>, text: &str) -> Result<SecretKey, RpcError> {
     SecretKey::from_wif(trim(text), call.context.spec().wif_version).map_err(|error| {
         let message = format!("Invalid private key: {error}");
@@ -93,6 +97,7 @@ fn add_prevtx(coins: &mut HashMap<OutPoint, Coin>, entry: &Value) -> Result<(), 
         // Legacy signature hashes do not commit to the amount.
         None => Amount::ZERO,
     };
+    // Signing uses neither the height nor the coinbase flag, so these are placeholders.
     coins.entry(outpoint).or_insert(Coin { value, pubkey_hash, height: 0, is_coinbase: false });
     Ok(())
 }
@@ -102,7 +107,8 @@ fn parse_p2pkh_script(script_hex: &Value) -> Option<PubkeyHash> {
     Script::from(bytes).as_p2pkh()
 }
 
-/// Signs every input for which `key_for` returns a key, and reports the others in `errors`.
+/// Signs every input for which `key_for` returns a key. The result's `errors` lists each input that
+/// still lacks a valid signature. Also reads the call's `prevtxs` and `sighashtype` arguments.
 pub(crate) fn sign(
     call: &Call<'_>,
     mut tx: Transaction,

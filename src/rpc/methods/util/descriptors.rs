@@ -11,7 +11,9 @@ pub(crate) const GETDESCRIPTORINFO: Method = Method {
     name: "getdescriptorinfo",
     params: &[required("descriptor", Kind::Text, "The descriptor")],
     description: "Analyzes a descriptor and returns its public form and checksum.",
-    result: "{\"descriptor\": \"str\", \"multipath_expansion\"?: [\"str\", ...], \"checksum\": \"str\", \"isrange\": true|false, \"issolvable\": true|false, \"hasprivatekeys\": true|false} (object)",
+    result: "{\"descriptor\": \"str\", \"multipath_expansion\"?: [\"str\", ...], \
+        \"checksum\": \"str\", \"isrange\": true|false, \"issolvable\": true|false, \
+        \"hasprivatekeys\": true|false} (object)",
     run: getdescriptorinfo,
 };
 
@@ -26,7 +28,8 @@ pub(crate) const DERIVEADDRESSES: Method = Method {
         ),
     ],
     description: "Derives the addresses of a descriptor.",
-    result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) one array per path of a multipath descriptor",
+    result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) one array per path of a \
+        multipath descriptor",
     run: deriveaddresses,
 };
 

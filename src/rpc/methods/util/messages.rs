@@ -35,6 +35,7 @@ pub(crate) const VERIFYMESSAGE: Method = Method {
     run: verifymessage,
 };
 
+/// Signs a message, and returns the signature as a base64 JSON string.
 pub(crate) fn signature_of(key: &SecretKey, message: &str) -> Value {
     json!(STANDARD.encode(sign_message(key, message.as_bytes())))
 }
@@ -52,6 +53,7 @@ fn verifymessage(call: &Call<'_>) -> RpcResult {
         .decode(call.args.required_text("signature")?)
         .map_err(|_| RpcError::wrong_type("Malformed base64 encoding"))?;
     let message = call.args.required_text("message")?;
+    // A signature of the wrong length is not an error. It just fails to verify.
     let signer = <[u8; SIGNATURE_BYTES]>::try_from(signature)
         .ok()
         .and_then(|signature| message_signer(&signature, message.as_bytes()));

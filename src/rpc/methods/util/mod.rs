@@ -38,14 +38,18 @@ pub(crate) static METHODS: &[Method] = &[
             ),
             ESTIMATE_MODE,
         ],
-        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met. On regtest, `setfeeestimate` can set the result.",
+        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target \
+            blocks. If no transaction met that target, estimates for the shortest target that was \
+            met. On regtest, `setfeeestimate` can set the result.",
         result: "{\"feerate\": n, \"blocks\": n}, or {\"errors\": [...], \"blocks\": n} (object)",
         run: estimatesmartfee,
     },
     Method {
         name: "getindexinfo",
         params: &[optional("index_name", Kind::Text, "Return only this index")],
-        description: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address, and also serves as `txospenderindex`.",
+        description: "Returns the status of the indexes. They are written atomically with each \
+            block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history \
+            of every address, and also serves as `txospenderindex`.",
         result: "{\"<name>\": {\"synced\": true|false, \"best_block_height\": n}, ...} (object)",
         run: getindexinfo,
     },
@@ -54,9 +58,12 @@ pub(crate) static METHODS: &[Method] = &[
         params: &[optional(
             "fee_rate",
             Kind::Amount,
-            "The fee rate in sat/vB, with up to 3 decimals. Omit it or pass null to return to the estimator",
+            "The fee rate in sat/vB, with up to 3 decimals. Omit it or pass null to return to the \
+             estimator",
         )],
-        description: "Quarry: sets the fee estimate for every confirmation target (regtest only). It applies to `estimatesmartfee`, the wallet's `conf_target` and Esplora's `/fee-estimates` until the node stops. The mempool's minimum fee does not change.",
+        description: "Quarry: sets the fee estimate for every confirmation target (regtest only). \
+            It applies to `estimatesmartfee`, the wallet's `conf_target` and Esplora's \
+            `/fee-estimates` until the node stops. The mempool's minimum fee does not change.",
         result: "null",
         run: setfeeestimate,
     },
@@ -75,8 +82,9 @@ pub(crate) static METHODS: &[Method] = &[
         name: "validateaddress",
         params: &[required("address", Kind::Text, "The address to validate")],
         description: "Validates an address. If it is invalid, `error` gives the reason.",
-        result: "{\"isvalid\": true|false, \"address\"?: \"str\", \"scriptPubKey\"?: \"hex\", \"isscript\"?: true|false, \
-\"iswitness\"?: true|false, \"error\"?: \"str\", \"error_locations\"?: [n, ...]} (object)",
+        result: "{\"isvalid\": true|false, \"address\"?: \"str\", \"scriptPubKey\"?: \"hex\", \
+            \"isscript\"?: true|false, \"iswitness\"?: true|false, \"error\"?: \"str\", \
+            \"error_locations\"?: [n, ...]} (object)",
         run: validateaddress,
     },
 ];
@@ -113,7 +121,8 @@ fn setfeeestimate(call: &Call<'_>) -> RpcResult {
 
 /// Converts a `fee_rate` argument, in sat/vB with up to 3 decimals, to sat/kvB.
 pub(crate) fn sat_per_kvb(fee_rate: &Value) -> Result<u64, RpcError> {
-    // The argument is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis.
+    // The amount parser multiplies by 10^8, so 1 sat/vB is read as 10^8. As 1 sat/vB is 1,000
+    // sat/kvB, each sat/kvB is read as 10^5.
     const PARSED_PER_SAT_KVB: u64 = 100_000;
     let units = amount_of("fee_rate", fee_rate)?.units();
     if !units.is_multiple_of(PARSED_PER_SAT_KVB) {
@@ -142,7 +151,8 @@ pub(crate) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> 
         None | Some(Value::Null) => Ok(()),
         Some(Value::String(mode)) if MODES.contains(&mode.to_lowercase().as_str()) => Ok(()),
         Some(_) => Err(RpcError::invalid_parameter(
-            "Invalid estimate_mode parameter, must be one of: \"unset\", \"economical\", \"conservative\"",
+            "Invalid estimate_mode parameter, must be one of: \"unset\", \"economical\", \
+             \"conservative\"",
         )),
     }
 }

@@ -28,8 +28,11 @@ const ADDRESS_TYPE: Param =
 pub(crate) const GETADDRESSBALANCE: Method = Method {
     name: "getaddressbalance",
     params: &[ANY_ADDRESS],
-    description: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
-    result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
+    description: "Quarry: returns the balance of any address. `balance` is the confirmed total; \
+        `pending` and `being_spent` are the amounts that mempool transactions add and spend; \
+        `transactions` counts the confirmed transactions that involve the address.",
+    result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \
+        \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
     run: getaddressbalance,
 };
 
@@ -68,7 +71,12 @@ pub(crate) const GETADDRESSINFO: Method = Method {
     name: "getaddressinfo",
     params: &[ANY_ADDRESS],
     description: "Returns the wallet's information about an address.",
-    result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} (object)",
+    result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \
+        \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \
+        \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \
+        \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \
+        \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} \
+        (object)",
     run: getaddressinfo,
 };
 
@@ -88,7 +96,8 @@ pub(crate) const LISTLABELS: Method = Method {
     params: &[optional(
         "purpose",
         Kind::Text,
-        "\"receive\" for labels of wallet addresses, \"send\" for labels of other addresses (default: both)",
+        "\"receive\" for labels of wallet addresses, \"send\" for labels of other addresses \
+         (default: both)",
     )],
     description: "Lists all labels.",
     result: "[\"str\", ...] (array)",
@@ -106,13 +115,15 @@ pub(crate) const GETADDRESSESBYLABEL: Method = Method {
 pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
     name: "listaddressgroupings",
     params: &[],
-    description: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
+    description: "Lists groups of wallet addresses whose common ownership is public, because they \
+        were used together as inputs or change.",
     result: "[[[*, ...], ...], ...] (array) groups of [address, amount, label]",
     run: listaddressgroupings,
 };
 
 /// The number of transactions above which an address's balance is read from a loaded wallet that
-/// owns the address. A shorter history is read from the chain as fast, without waiting for a wallet.
+/// owns the address. For a shorter history, the chain's address index is just as fast, and the call
+/// need not wait for the wallet's lock.
 fn many_transactions() -> usize {
     small_in_tests(2_000, 100)
 }
@@ -121,12 +132,15 @@ fn many_transactions() -> usize {
 struct AddressBalance {
     /// The number of confirmed transactions that involve the address.
     transactions: usize,
+    /// The value of the address's confirmed coins.
     confirmed: Amount,
+    /// The spendable and immature amounts, and those that mempool transactions add and spend.
     breakdown: Balances,
 }
 
-/// Reads the balance of any address. A wallet may be at a later tip than the mempool was; a
-/// transaction that was mined in between counts once, as confirmed.
+/// Reads the balance of any address, from a wallet or from the chain's address index. The mempool
+/// is read first, so a wallet may already have a block that confirms one of its transactions. That
+/// transaction counts only once, as confirmed.
 fn address_balance(context: &RpcContext, address: PubkeyHash) -> Result<AddressBalance, RpcError> {
     let (pending, reader) =
         context.mempool_and_view(move |pool| pool.address_transactions(&address))?;
@@ -203,6 +217,8 @@ fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
     new_address(call, Branch::Change, "")
 }
 
+/// Reveals the next unused address of the wallet's receiving or change `branch`, and gives it
+/// `label` unless that is empty.
 fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult {
     check_address_type(call)?;
     let context = call.wallet_context();
@@ -260,6 +276,8 @@ fn getaddressinfo(call: &Call<'_>) -> RpcResult {
     })
 }
 
+/// Adds the address's public key and its BIP32 origin to the result of `getaddressinfo`, as far as
+/// the wallet knows them.
 fn put_key(fields: &mut Value, wallet: &Wallet, hash: &PubkeyHash) {
     let Some(key) = wallet.public_key(hash) else {
         return;
@@ -281,6 +299,7 @@ fn setlabel(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
+/// Bitcoin Core's name for the purpose of an address book entry.
 const fn purpose(is_mine: bool) -> &'static str {
     if is_mine { "receive" } else { "send" }
 }
@@ -289,7 +308,8 @@ fn listlabels(call: &Call<'_>) -> RpcResult {
     let wanted = call.args.text("purpose").filter(|text| !text.is_empty());
     if wanted.is_some_and(|wanted| !["send", "receive", "refund"].contains(&wanted)) {
         return Err(RpcError::invalid_parameter(
-            "Invalid 'purpose' argument, must be a known purpose string, typically 'send', or 'receive'.",
+            "Invalid 'purpose' argument, must be a known purpose string, typically 'send', or \
+             'receive'.",
         ));
     }
     let coin_type = call.context.spec().coin_type;
@@ -371,7 +391,8 @@ pub(crate) fn unique_addresses(
     Ok(seen)
 }
 
-/// Parses a recipient address.
+/// Parses a recipient address. The word `data`, with which Bitcoin Core clients request an
+/// `OP_RETURN` output, gets an error of its own.
 pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
     if text == "data" {
         return Err(RpcError::invalid_parameter("data outputs are not supported on this chain"));

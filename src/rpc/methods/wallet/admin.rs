@@ -64,7 +64,8 @@ pub(crate) const CREATEWALLET: Method = Method {
 pub(crate) const LOADWALLET: Method = Method {
     name: "loadwallet",
     params: &[required("filename", Kind::Text, "The wallet name"), LOAD_ON_STARTUP],
-    description: "Loads a wallet. The default wallet, whose name is empty, is loaded automatically.",
+    description: "Loads a wallet. The default wallet, whose name is empty, is loaded \
+        automatically.",
     result: "{\"name\": \"str\"} (object)",
     run: loadwallet,
 };
@@ -145,11 +146,13 @@ pub(crate) const RESTOREWALLET: Method = Method {
             .with_example(r#""/backups/wallet.json""#),
         LOAD_ON_STARTUP,
     ],
-    description: "Restores and loads a wallet from a backup. Of the payment IDs that were used after the backup, it has those in this data directory.",
+    description: "Restores and loads a wallet from a backup. Of the payment IDs that were used \
+        after the backup, it has those in this data directory.",
     result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: restorewallet,
 };
 
+/// Reads the wallet name in the argument `parameter`, in the spelling under which it is stored.
 fn wallet_name<'a>(call: &'a Call<'_>, parameter: &str) -> Result<&'a str, RpcError> {
     let name = call.args.required_text(parameter)?;
     Ok(call.context.wallet.resolve_wallet_name(name))
@@ -158,6 +161,7 @@ fn wallet_name<'a>(call: &'a Call<'_>, parameter: &str) -> Result<&'a str, RpcEr
 /// The arguments of `createwallet` that describe the new wallet.
 struct CreateOptions<'a> {
     is_watch_only: bool,
+    /// Whether to derive no addresses until one is requested.
     is_blank: bool,
     avoids_reuse: bool,
     passphrase: Option<&'a str>,
@@ -169,8 +173,8 @@ impl<'a> CreateOptions<'a> {
         if call.args.boolean("descriptors") == Some(false) {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
-                "descriptors argument must be set to \"true\"; it is no longer possible to create a \
-                 legacy wallet.",
+                "descriptors argument must be set to \"true\"; it is no longer possible to create \
+                 a legacy wallet.",
             ));
         }
         if call.args.boolean("external_signer").unwrap_or(false) {
@@ -190,6 +194,7 @@ impl<'a> CreateOptions<'a> {
         Ok(options)
     }
 
+    /// The warnings about arguments that do not have the effect that a client would expect.
     fn warnings(&self) -> Vec<&'static str> {
         let mut warnings = Vec::new();
         if self.passphrase == Some("") {
@@ -229,6 +234,7 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
     Ok(response)
 }
 
+/// Creates the new wallet's file, without loading the wallet.
 fn create_wallet_file(
     call: &Call<'_>,
     name: &str,
@@ -303,6 +309,7 @@ fn loadwallet(call: &Call<'_>) -> RpcResult {
 }
 
 fn unloadwallet(call: &Call<'_>) -> RpcResult {
+    // `wallet_name` fails only if the argument is omitted, which this method allows.
     let name = match (wallet_name(call, "wallet_name").ok(), call.wallet) {
         (Some(name), Some(endpoint_name)) if name != endpoint_name => {
             return Err(RpcError::invalid_parameter(
@@ -343,6 +350,8 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
         let (hash, height) = open.tx_store.tip();
         let balances = open.tx_store.balances();
         let coin_type = call.context.spec().coin_type;
+        // A wallet is blank while it has no account for this network. A watch-only wallet never
+        // derives one, so it counts as blank only if it was created as such.
         let is_blank = !open.wallet.coin_types().contains(&coin_type)
             && (open.wallet.has_private_keys() || wallet.loaded.is_created_blank());
         // Bitcoin Core's names, in its order. A wallet file stores the xpub of each account.

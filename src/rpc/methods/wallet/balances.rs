@@ -29,7 +29,8 @@ pub(crate) const GETBALANCE: Method = Method {
         INCLUDE_WATCHONLY,
         AVOID_REUSE,
     ],
-    description: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed change.",
+    description: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed \
+        change.",
     result: "n (numeric) the amount in coins",
     run: getbalance,
 };
@@ -51,8 +52,8 @@ pub(crate) const GETWALLETBALANCE: Method = Method {
     params: &[optional("address", Kind::Text, "Only count the coins of this wallet address")],
     description: "Quarry: returns the confirmed `balance` of the wallet, which need not be loaded. \
         It consists of `spendable`, `immature`, `being_spent` in the mempool, `reserved` by the \
-        inactive transactions `reserved_by`, and `locked`. `pending` is in unspent outputs of mempool \
-        transactions. A payment can spend `available`, which includes unconfirmed change.",
+        inactive transactions `reserved_by`, and `locked`. `pending` is in unspent outputs of \
+        mempool transactions. A payment can spend `available`, which includes unconfirmed change.",
     result: "{\"balance\": n, \"spendable\": n, \"immature\": n, \"being_spent\": n, \
         \"reserved\": n, \"locked\": n, \"pending\": n, \"available\": n, \
         \"reserved_by\": [\"txid\", ...]} (object)",
@@ -118,7 +119,8 @@ fn getbalances(call: &Call<'_>) -> RpcResult {
                 untrusted_pending: DecimalAmount(balances.pending),
                 immature: DecimalAmount(balances.immature),
                 // Bitcoin Core counts the coins that inactive transactions spend in the balances
-                // above, and subtracts them here. Released clients rely on their being omitted.
+                // above, and subtracts them here. Quarry's balances already omit those coins, which
+                // existing clients rely on, so there is nothing to subtract.
                 nonmempool: DecimalAmount(Amount::ZERO),
             },
             lastprocessedblock: BlockId { hash, height },

@@ -130,6 +130,7 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
 /// Reads the options of `bumpfee`.
 fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
     let options = call.args.options("options")?;
+    // An explicit rate is used as given. Any other is a lower bound, which the wallet may raise.
     let rate = match fees::requested_rate_with_options(call, options)? {
         (rate, FeeReason::Explicit) => BumpRate::Exactly(rate),
         (rate, _) => BumpRate::AtLeast(rate),
@@ -161,7 +162,8 @@ fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
     })
 }
 
-/// Builds the replacement. Also returns the original fee.
+/// Builds the unsigned transaction that replaces `txid`. Returns the original's fee and the
+/// replacement.
 fn prepare_replacement(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,

@@ -136,7 +136,8 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
     })
 }
 
-/// Executes one request of `importdescriptors`.
+/// Executes one request of `importdescriptors`. Its warnings are added to `warnings`, because they
+/// are reported even if the request fails.
 fn import_request(
     call: &Call<'_>,
     wallet: &mut Wallet,
@@ -160,7 +161,8 @@ fn import_request(
     Ok(())
 }
 
-/// Parses one import request into its imports and optional label.
+/// Parses one import request. Returns an import for each path of its descriptor, and the label if
+/// the request has one.
 fn parse_import(
     call: &Call<'_>,
     request: &Value,
@@ -244,6 +246,7 @@ fn parse_descriptors(
     })
 }
 
+/// Reads a request's `timestamp`, which is a Unix time or "now".
 fn parse_timestamp(call: &Call<'_>, fields: &Map<String, Value>) -> Result<u64, RpcError> {
     match fields.get("timestamp") {
         Some(Value::String(text)) if text == "now" => Ok(call.context.now()),

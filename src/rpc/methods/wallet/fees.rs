@@ -35,8 +35,11 @@ pub(crate) const FEE_PER_KILOBYTE: &[Param] = &[optional(
 /// Where a fee rate came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FeeReason {
+    /// The caller gave the rate.
     Explicit,
+    /// The fee estimator chose the rate for the caller's confirmation target.
     Estimate,
+    /// The mempool's minimum applies, because there is no estimate or the estimate is lower.
     MempoolMinimum,
     /// The default of zero: no estimate was requested, or none is available.
     Fallback,
@@ -82,7 +85,8 @@ fn resolve_rate<'a>(
     let old_target = lookup(OLD_CONF_TARGET.name)?;
     if target.is_some() && old_target.is_some() {
         return Err(RpcError::invalid_parameter(
-            "confTarget and conf_target options should not both be set. Use conf_target (confTarget is deprecated).",
+            "confTarget and conf_target options should not both be set. Use conf_target \
+             (confTarget is deprecated).",
         ));
     }
     let target = target.or(old_target);
@@ -103,7 +107,8 @@ fn resolve_rate<'a>(
     };
     if target.is_some() {
         return Err(RpcError::invalid_parameter(format!(
-            "Cannot specify both conf_target and {name}. Please provide either a confirmation target in blocks for automatic fee estimation, or an explicit fee rate."
+            "Cannot specify both conf_target and {name}. Please provide either a confirmation \
+             target in blocks for automatic fee estimation, or an explicit fee rate."
         )));
     }
     if mode.and_then(Value::as_str).is_some_and(|mode| !mode.eq_ignore_ascii_case("unset")) {
@@ -113,7 +118,8 @@ fn resolve_rate<'a>(
     Ok((parsed_rate?, FeeReason::Explicit))
 }
 
-/// The estimate for `target`, but at least the mempool's minimum, which rises when it is full.
+/// Chooses a rate for a call that gives none: the estimate for the confirmation target, if there is
+/// one, but at least the mempool's minimum. That minimum rises when the mempool is full.
 fn automatic_rate(
     call: &Call<'_>,
     target: Option<&Value>,

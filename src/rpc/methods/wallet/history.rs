@@ -1,4 +1,7 @@
 //! Wallet transaction history.
+//!
+//! As in Bitcoin Core, the history has one *entry* for each output that the wallet sent or
+//! received, so a transaction can have several. Long lists are serialized entry by entry.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -34,8 +37,10 @@ pub(crate) const LISTTRANSACTIONS: Method = Method {
         optional("skip", Kind::Integer, "The number of most recent entries to skip (default: 0)"),
         INCLUDE_WATCHONLY,
     ],
-    description: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
-    result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
+    description: "Returns the most recent wallet history, oldest first, with one entry per output \
+        sent or received.",
+    result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \
+        \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
     run: listtransactions,
 };
 
@@ -61,7 +66,8 @@ pub(crate) const LISTSINCEBLOCK: Method = Method {
         optional("include_change", Kind::Boolean, "Include change outputs (default: false)"),
         optional("label", Kind::Text, "Only list incoming transactions with this label"),
     ],
-    description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
+    description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next \
+        call to poll without gaps.",
     result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
     run: listsinceblock,
 };
@@ -74,18 +80,23 @@ pub(crate) const GETTRANSACTION: Method = Method {
         optional(
             "verbose",
             Kind::Boolean,
-            "Include the decoded transaction in `decoded`, where change outputs have `ischange` (default: false)",
+            "Include the decoded transaction in `decoded`, where change outputs have `ischange` \
+             (default: false)",
         ),
     ],
     description: "Returns details of a wallet transaction.",
-    result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
+    result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \
+        \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
     run: gettransaction,
 };
 
 pub(crate) const ABANDONTRANSACTION: Method = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
-    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Repeating the call has no effect. Anyone who has the transaction can still broadcast it.",
+    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as \
+        abandoned, along with its descendants and the transactions it replaced, so that their \
+        inputs can be respent. Repeating the call has no effect. Anyone who has the transaction \
+        can still broadcast it.",
     result: "null",
     run: abandontransaction,
 };
@@ -95,12 +106,13 @@ struct HistoryView<'a, 'w> {
     call: &'a Call<'a>,
     open: &'a OpenWallet<'w>,
     chain: ChainId,
+    /// Whether change outputs have entries.
     include_change: bool,
-    /// Whether transactions that a block conflicts with have receive entries.
+    /// Whether to list receive entries even for a transaction that conflicts with a confirmed one.
     include_conflicted: bool,
     /// If set, only receive entries with this label are listed.
     label: Option<&'a str>,
-    /// The text of each wallet descriptor used so far.
+    /// Caches the text of each wallet descriptor that an entry has needed.
     descriptors: RefCell<HashMap<Source, Option<String>>>,
 }
 
@@ -187,6 +199,7 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         }
     }
 
+    /// The fields that send and receive entries have in common.
     fn entry(&self, payee: &Payee, category: &str, amount: Value) -> Map<String, Value> {
         let mut entry = Map::new();
         let mut put = |name: &str, value: Value| entry.insert(name.to_owned(), value);
@@ -221,6 +234,7 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         self.entries(tx).into_iter().map(|entry| self.render(&entry, tx)).collect()
     }
 
+    /// The text of the wallet descriptor that derives an address.
     fn parent_descriptor(&self, hash: &PubkeyHash) -> Option<String> {
         let wallet = &self.open.wallet;
         let (source, _) = wallet.source_of(hash)?;
@@ -229,7 +243,8 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         cache.entry(source).or_insert_with(text).clone()
     }
 
-    /// Adds the fields common to all entries of a transaction.
+    /// Calls `put` with the name and value of each field that describes the transaction as a whole,
+    /// and is therefore the same in all of its entries.
     fn put_common(
         &self,
         tx: &WalletTx,
@@ -321,20 +336,20 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
 
     call.wallet()?.with_synced(|open| {
         let view = HistoryView::new(call, open).with_label(label);
-        let mut newest = Vec::new();
+        let mut newest_entries = Vec::new();
         for tx in open.tx_store.newest_first() {
-            if newest.len() == count {
+            if newest_entries.len() == count {
                 break;
             }
             let entries = view.entries(&tx);
             let skipped = skip.min(entries.len());
             skip -= skipped;
-            let wanted = entries.into_iter().rev().skip(skipped).take(count - newest.len());
+            let wanted = entries.into_iter().rev().skip(skipped).take(count - newest_entries.len());
             for entry in wanted {
-                newest.push(view.render(&entry, &tx)?);
+                newest_entries.push(view.render(&entry, &tx)?);
             }
         }
-        let listed = join_with_commas(newest.into_iter().rev());
+        let listed = join_with_commas(newest_entries.into_iter().rev());
         call.raw_result(wrap_in_place("[", listed, "]"))
     })
 }
@@ -344,6 +359,8 @@ fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
     tx.status.conflicting_block().is_some_and(|(_, conflict_height)| conflict_height <= height)
 }
 
+/// Lists the entries above the point at which `blockhash` meets the wallet's chain. If that block
+/// is stale, `removed` lists the entries of the blocks that were disconnected.
 fn listsinceblock(call: &Call<'_>) -> RpcResult {
     let target: i64 = call.args.integer("target_confirmations")?.unwrap_or(1);
     let Ok(target @ 1..) = u32::try_from(target) else {
@@ -388,6 +405,7 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
 
         // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
         let (tip, tip_height) = open.tx_store.tip();
+        // The tip has one confirmation, so this is the height that has `target` of them.
         let last_height = tip_height.saturating_add(1).saturating_sub(target);
         let last_block = call.context.reader().ancestor(&tip, last_height).unwrap_or(tip);
         let end = format!(r#"],"lastblock":"{last_block}"}}"#);
@@ -448,6 +466,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
             _ => tx.is_coinbase,
         };
         // An immature or orphaned coinbase does not count towards `amount`, but is in `details`.
+        // The fee is reported separately, so it is added back to the balance change.
         let net_amount = if is_immature_coinbase { 0 } else { tx.balance_change() + fee };
         fields.insert("amount".into(), signed_amount(net_amount));
         if tx.fee.is_some() {

@@ -20,7 +20,8 @@ const MAX_UNLOCK_SECONDS: u64 = 100_000_000;
 pub(crate) const ENCRYPTWALLET: Method = Method {
     name: "encryptwallet",
     params: &[required("passphrase", Kind::Text, "The passphrase; must not be empty")],
-    description: "Encrypts and locks the wallet. The recovery phrase does not change, and existing backups remain unencrypted.",
+    description: "Encrypts and locks the wallet. The recovery phrase does not change, and existing \
+        backups remain unencrypted.",
     result: "\"str\" (string) further instructions",
     run: encryptwallet,
 };
@@ -50,7 +51,8 @@ pub(crate) const WALLETPASSPHRASECHANGE: Method = Method {
 pub(crate) const WALLETLOCK: Method = Method {
     name: "walletlock",
     params: &[],
-    description: "Locks the wallet by removing its private keys from memory. Unlock it with walletpassphrase.",
+    description: "Locks the wallet by removing its private keys from memory. Unlock it with \
+        walletpassphrase.",
     result: "null",
     run: walletlock,
 };
@@ -58,7 +60,8 @@ pub(crate) const WALLETLOCK: Method = Method {
 pub(crate) const DUMPPRIVKEY: Method = Method {
     name: "dumpprivkey",
     params: &[required("address", Kind::Text, "A wallet address")],
-    description: "Returns the private key of an address. Together with a public descriptor from listdescriptors, it reveals all of the wallet's keys on this network, so never share both.",
+    description: "Returns the private key of an address. Together with a public descriptor from \
+        listdescriptors, it reveals all of the wallet's keys on this network, so never share both.",
     result: "\"str\" (string) the private key in WIF",
     run: dumpprivkey,
 };
@@ -77,7 +80,8 @@ pub(crate) const IMPORTPRIVKEY: Method = Method {
         optional("label", Kind::Text, "The label for the address"),
         RESCAN,
     ],
-    description: "Imports a private key, like importdescriptors with pkh(KEY). It cannot be restored from the recovery phrase.",
+    description: "Imports a private key, like importdescriptors with pkh(KEY). It cannot be \
+        restored from the recovery phrase.",
     result: "null",
     run: importprivkey,
 };
@@ -91,7 +95,8 @@ pub(crate) const IMPORTADDRESS: Method = Method {
         optional("p2sh", Kind::Boolean, "Must be false: P2SH is not supported")
             .with_default("false"),
     ],
-    description: "Adds an address to a watch-only wallet, like importdescriptors with addr(ADDRESS).",
+    description: "Adds an address to a watch-only wallet, like importdescriptors with \
+        addr(ADDRESS).",
     result: "null",
     run: importaddress,
 };
@@ -114,7 +119,8 @@ pub(crate) const SIGNMESSAGE: Method = Method {
         required("address", Kind::Text, "The wallet address whose key signs"),
         required("message", Kind::Text, "The message to sign"),
     ],
-    description: "Signs a message with the private key of an address, in Bitcoin's signed message format.",
+    description: "Signs a message with the private key of an address, in Bitcoin's signed message \
+        format.",
     result: "\"str\" (string) the base64-encoded signature",
     run: signmessage,
 };
@@ -146,7 +152,8 @@ fn encryptwallet(call: &Call<'_>) -> RpcResult {
         Ok(wallet.lock()?)
     })?;
     Ok(json!(
-        "wallet encrypted; unlock it with walletpassphrase to spend. Existing backups are not encrypted."
+        "wallet encrypted; unlock it with walletpassphrase to spend. Existing backups are not \
+         encrypted."
     ))
 }
 
@@ -186,6 +193,7 @@ fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_keys(|wallet| {
         let was_locked = wallet.is_locked();
         wallet.unlock(old)?;
+        // Keep any error until the wallet is locked again, so that a failure leaves it as it was.
         let changed =
             wallet.set_passphrase(Some(new), KdfParams::DEFAULT, call.context.wallet.data_dir());
         if was_locked {

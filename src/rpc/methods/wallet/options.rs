@@ -262,7 +262,7 @@ fn check_input_weight(value: &Value) -> Result<OutPoint, RpcError> {
     Err(RpcError::invalid_parameter(message))
 }
 
-/// The hashes of the public keys in the `solving_data` option.
+/// The hashes of the public keys that the `solving_data` option lists or has descriptors for.
 fn solvable_hashes(
     call: &Call<'_>,
     options: &Arguments<'_>,
@@ -281,6 +281,7 @@ fn solvable_hashes(
     for text in texts("pubkeys")? {
         let invalid = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", excerpt(text)));
         let key = hex::decode(text).map_err(|_| invalid("must be a hex string"))?;
+        // These are the lengths of a compressed and an uncompressed public key.
         if !matches!(key.len(), 33 | 65) {
             return Err(invalid("must have a length of either 33 or 65 bytes"));
         }
@@ -302,8 +303,8 @@ fn solvable_hashes(
     Ok(hashes)
 }
 
-/// Resolves a list of output indexes and addresses to the indexes of the recipients that pay the
-/// fee.
+/// Resolves a list of output indexes and addresses to the indexes of the recipients from whose
+/// amounts the fee is deducted.
 pub(crate) fn fee_payers(
     call: &Call<'_>,
     recipients: &[(PubkeyHash, Amount)],

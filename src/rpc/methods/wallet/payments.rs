@@ -1,4 +1,8 @@
 //! `listpayments`, `getpayment` and `listpaymentchanges`: what has become of each payment.
+//!
+//! A *payment* is a wallet transaction that is not a block reward. Its *fate* is its current state,
+//! such as confirmed, replaced or lost, with the reason. Its *ID* is the idempotency key that the
+//! sender may have attached. A *cursor* marks how far a client has read the changes to payments.
 
 use std::time::{Duration, Instant};
 
@@ -16,10 +20,11 @@ use crate::results::{
 };
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
-/// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection forever.
+/// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection
+/// forever.
 const MAX_WAIT_SECONDS: u64 = 600;
-/// How often a call whose changes are held back checks whether the download has ended. No event
-/// signals that.
+/// While the node is downloading blocks, `listpaymentchanges` may hold changes back. No event
+/// signals the end of the download, so the call checks again at this interval.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) const GETPAYMENT: Method = Method {
@@ -31,8 +36,8 @@ pub(crate) const GETPAYMENT: Method = Method {
         inputs, `amount` is the net amount. Whatever the direction, `received` has each address of \
         the wallet that the transaction pays, apart from change.",
     result: "{\"txid\": \"hex\", \"direction\": \"str\", \"addresses\": [\"str\", ...], \
-        \"amount\": n, \"received\": [{\"address\": \"str\", \"amount\": n, \"label\": \"str\"}, ...], \
-        \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
+        \"amount\": n, \"received\": [{\"address\": \"str\", \"amount\": n, \"label\": \"str\"}, \
+        ...], \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
         \"reason\": \"str\"|null, \"replaced_by\"?: \"hex\", \"id\"?: \"str\"} (object)",
     run: getpayment,
 };
@@ -61,7 +66,8 @@ pub(crate) const LISTPAYMENTCHANGES: Method = Method {
         optional(
             "cursor",
             Kind::Text,
-            "The cursor of an earlier result, or `now`. Without one, every payment counts as changed",
+            "The cursor of an earlier result, or `now`. Without one, every payment counts as \
+             changed",
         ),
         optional(
             "confirmations",
@@ -72,11 +78,12 @@ pub(crate) const LISTPAYMENTCHANGES: Method = Method {
         optional("wait", Kind::Integer, "Seconds to wait for a change, from 0 to 600")
             .with_default("20"),
     ],
-    description: "Quarry: waits until payments of the wallet, which need not be loaded, have changed \
-        since the cursor. Returns them as getpayment describes them now, with the cursor for the next \
-        call. A cursor outlasts restarts and reorgs, after which a payment may be listed again. \
-        `syncing` means that a payment seems to have failed, and that all changes are held back until the \
-        node has its peers' blocks. The call fails while the wallet cannot save a change.",
+    description: "Quarry: waits until payments of the wallet, which need not be loaded, have \
+        changed since the cursor. Returns them as getpayment describes them now, with the cursor \
+        for the next call. A cursor outlasts restarts and reorgs, after which a payment may be \
+        listed again. `syncing` means that a payment seems to have failed, and that all changes \
+        are held back until the node has its peers' blocks. The call fails while the wallet cannot \
+        save a change.",
     result: "{\"payments\": [{...}, ...], \"cursor\": \"str\", \"syncing\": true|false} (object)",
     run: listpaymentchanges,
 };
@@ -121,6 +128,7 @@ fn latest_payments(call: &Call<'_>, open: &OpenWallet<'_>, count: usize) -> List
     ListPayments { payments, omitted, rewards: reward_totals(active, lost) }
 }
 
+/// Formats the totals of the block rewards that are in the active chain, and of those that are not.
 fn reward_totals(active: Total, lost: Total) -> RewardTotals {
     RewardTotals {
         count: active.count,
@@ -145,8 +153,8 @@ fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
 
     let deadline = Instant::now() + Duration::from_secs(wait);
     let poll = || poll_changes(call, cursor, confirmations, deadline);
-    // A long poll also releases its permit while it reads, because a rescan may hold the wallet for
-    // minutes.
+    // The reads are part of the long poll too, so that they do not occupy one of the server's
+    // request permits. A read can block for minutes while a rescan holds the wallet.
     if wait == 0 { poll() } else { call.long_poll(poll)? }
 }
 
@@ -156,6 +164,7 @@ fn poll_changes(call: &Call<'_>, cursor: &str, confirmations: u32, deadline: Ins
     loop {
         let (changes, next_change) = read_changes(call, &cursor, confirmations)?;
         let remaining = deadline.saturating_duration_since(Instant::now());
+        // A client passes `now` only to get its first cursor, so that call never waits.
         if !changes.payments.is_empty() || remaining.is_zero() || cursor.trim() == "now" {
             return call.typed_result(&changes);
         }
@@ -203,6 +212,7 @@ fn read_changes(
     Ok((changes?, next_change))
 }
 
+/// Describes a payment as `getpayment` returns it.
 fn payment_entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> PaymentEntry {
     let Effect { direction, outputs, amount } = Effect::of(open, tx);
     let context = call.wallet_context();
@@ -223,6 +233,7 @@ fn payment_entry(call: &Call<'_>, open: &OpenWallet<'_>, tx: &WalletTx) -> Payme
         received,
         fee: tx.fee.map(DecimalAmount),
         time: tx.seen,
+        // A conflicted transaction has a negative count, which is reported as 0.
         confirmations: u32::try_from(open.tx_store.confirmations(tx.status)).unwrap_or(0),
         state: fate.state(),
         reason: fate.reason(),

@@ -22,7 +22,8 @@ pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
         optional(
             "inputs",
             Kind::List,
-            "Coins that must be spent, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...] (default: none)",
+            "Coins that must be spent, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...] \
+             (default: none)",
         ),
         // Effectively required, but declared optional because it follows an optional parameter.
         Param { required: false, ..OUTPUTS },
@@ -36,7 +37,8 @@ pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
         TX_VERSION,
         PSBT_VERSION,
     ],
-    description: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
+    description: "Creates and funds a PSBT with everything an offline signer needs. Also works in \
+        a watch-only wallet.",
     result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
     run: walletcreatefundedpsbt,
 };

@@ -17,8 +17,10 @@ use crate::json::raw_transaction::{ISWITNESS, decode, decode_unfunded};
 use crate::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, SIGN_RESULT, sign};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
-const PRESELECTED_TOO_SMALL: &str = "The preselected coins total amount does not cover the transaction target. \
-Please allow other inputs to be automatically selected or include more coins manually";
+/// Bitcoin Core's message for given inputs that do not suffice while `add_inputs` is false.
+const PRESELECTED_TOO_SMALL: &str = "The preselected coins total amount does not cover the \
+    transaction target. Please allow other inputs to be automatically selected or include more \
+    coins manually";
 
 pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
     name: "signrawtransactionwithwallet",
@@ -35,11 +37,13 @@ pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
 /// The options that [`fund`] reads.
 pub(crate) const FUND_OPTIONS: &[&[Param]] =
     &[FUNDING, CONFIRMATIONS, TX_OPTIONS, FEES, FEE_PER_KILOBYTE];
-/// Only `fundrawtransaction` has this option; other methods take weights with each input.
+/// The `input_weights` option, which only `fundrawtransaction` has. The other methods take a weight
+/// with each input.
 const INPUT_WEIGHTS: &[Param] = &[optional(
     "input_weights",
     Kind::List,
-    "Inputs that are not the wallet's and lack solving_data, as [{\"txid\": \"hex\", \"vout\": n, \"weight\": n}, ...]. All inputs count with the same size",
+    "Inputs that are not the wallet's and lack solving_data, as [{\"txid\": \"hex\", \"vout\": n, \
+     \"weight\": n}, ...]. All inputs count with the same size",
 )];
 
 pub(crate) const FUNDRAWTRANSACTION: Method = Method {
@@ -62,7 +66,8 @@ pub(crate) const FUNDRAWTRANSACTION: Method = Method {
         ]),
         ISWITNESS,
     ],
-    description: "Adds wallet inputs and change to a transaction to cover its outputs and fee. Does not sign it.",
+    description: "Adds wallet inputs and change to a transaction to cover its outputs and fee. \
+        Does not sign it.",
     result: "{\"hex\": \"hex\", \"fee\": n, \"changepos\": n} (object)",
     run: fundrawtransaction,
 };
@@ -134,7 +139,8 @@ pub(crate) fn fund_raw(
     Ok(funded)
 }
 
-/// Adds inputs and change to a transaction, as the call's options say.
+/// Adds inputs and change to a draft, according to the call's `options`. The result is unsigned,
+/// and its coins are not locked.
 pub(crate) fn fund(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
@@ -156,6 +162,7 @@ pub(crate) fn fund(
 
     let outpoints: Vec<OutPoint> = draft.inputs.iter().map(|input| input.previous_output).collect();
     request.preselected = spend::preselected_coins(&context, open, &outpoints)?;
+    // `walletcreatefundedpsbt` has `inputs` as an argument, and `send` has it as an option.
     let listed_inputs = call.args.list("inputs").or(options.list("inputs")).unwrap_or_default();
     let weights = listed_inputs
         .iter()

@@ -34,7 +34,8 @@ pub(crate) const GETRECEIVEDBYADDRESS: Method = Method {
 pub(crate) const GETRECEIVEDBYLABEL: Method = Method {
     name: "getreceivedbylabel",
     params: &[required("label", Kind::Text, "The label"), MIN_CONFIRMATIONS, IMMATURE],
-    description: "Returns the total amount received by the addresses with a label, including spent outputs.",
+    description: "Returns the total amount received by the addresses with a label, including spent \
+        outputs.",
     result: "n (numeric) the amount in coins",
     run: getreceivedbylabel,
 };
@@ -53,7 +54,8 @@ pub(crate) const LISTRECEIVEDBYADDRESS: Method = Method {
         IMMATURE,
     ],
     description: "Lists the total amount received by each address, including spent outputs.",
-    result: "[{\"address\": \"str\", \"amount\": n, \"confirmations\": n, \"label\": \"str\", \"txids\": [\"hex\", ...]}, ...] (array)",
+    result: "[{\"address\": \"str\", \"amount\": n, \"confirmations\": n, \"label\": \"str\", \
+        \"txids\": [\"hex\", ...]}, ...] (array)",
     run: listreceivedbyaddress,
 };
 
@@ -74,7 +76,8 @@ pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
     run: listreceivedbylabel,
 };
 
-/// Totals per address, over the transactions that satisfy the call's filters.
+/// What each address has received, counting only the transactions that satisfy the call's `minconf`
+/// and `include_immature_coinbase`. `detail` selects what is collected besides the sum.
 fn received(
     call: &Call<'_>,
     open: &OpenWallet<'_>,

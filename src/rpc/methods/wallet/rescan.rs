@@ -11,7 +11,9 @@ pub(crate) const RESCANBLOCKCHAIN: Method = Method {
         optional("start_height", Kind::Integer, "The first block to scan").with_default("0"),
         optional("stop_height", Kind::Integer, "The last block to scan (default: the tip)"),
     ],
-    description: "Reads the blocks that involve the wallet's addresses again, and adds any missing transactions. For the whole chain, it also searches past 50,000 unused addresses. This is rarely needed, because loading a wallet or importing a descriptor scans the whole chain.",
+    description: "Reads the blocks that involve the wallet's addresses again, and adds any missing \
+        transactions. For the whole chain, it also searches past 50,000 unused addresses. This is \
+        rarely needed, because loading a wallet or importing a descriptor scans the whole chain.",
     result: "{\"start_height\": n, \"stop_height\": n} (object)",
     run: rescanblockchain,
 };

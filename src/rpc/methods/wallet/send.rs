@@ -1,4 +1,8 @@
 //! `sendtoaddress`, `sendmany`, `sendfrom` and `mergeoutputs`.
+//!
+//! These methods sign and broadcast at once. An *order* is a payment to make, with its comments and
+//! an optional *ID*. The ID is an idempotency key: a call that repeats it returns the earlier
+//! payment instead of paying again.
 
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use quarry_wallet::PaymentError;
@@ -29,11 +33,13 @@ const VERBOSE: Param =
 const ID: Param = optional(
     "id",
     Kind::Text,
-    "Quarry: an idempotency key. A call that repeats it pays nothing and returns the first payment; \
-     it fails with -4 if that is lost or dropped, with -10 if the node must first catch up with its network, and with -8 if a recipient or amount differs",
+    "Quarry: an idempotency key. A call that repeats it pays nothing and returns the first \
+     payment; it fails with -4 if that is lost or dropped, with -10 if the node must first catch \
+     up with its network, and with -8 if a recipient or amount differs",
 );
 /// The result description of `sendtoaddress` and `sendmany`.
-const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
+const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \
+    \"change\": n, \"fee_reason\": \"str\"} (object)";
 
 pub(crate) const SENDFROM: Method = Method {
     name: "sendfrom",
@@ -41,15 +47,22 @@ pub(crate) const SENDFROM: Method = Method {
         required(
             "from",
             Kind::Text,
-            "The address to spend from, which also receives the change; \"*\" spends from the whole wallet, with change to a new address",
+            "The address to spend from, which also receives the change; \"*\" spends from the \
+             whole wallet, with change to a new address",
         ),
         required("to", Kind::Text, "The recipient address"),
         required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
         ID,
     ],
-    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient. Without an `id`, it fails with -4 while a payment with the same recipient and amount is waiting. `earlier` lists the equal payments that are waiting, and the last equal payment if that is lost or dropped. `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would erase this payment.",
-    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \"shallow_origin\"?: n, \"repeated\"?: true|false} (object)",
+    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike \
+        sendtoaddress, it returns -6 only if the funds are insufficient. Without an `id`, it fails \
+        with -4 while a payment with the same recipient and amount is waiting. `earlier` lists the \
+        equal payments that are waiting, and the last equal payment if that is lost or dropped. \
+        `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would \
+        erase this payment.",
+    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \
+        \"shallow_origin\"?: n, \"repeated\"?: true|false} (object)",
     run: sendfrom,
 };
 
@@ -69,8 +82,11 @@ pub(crate) const MERGEOUTPUTS: Method = Method {
         required("up_to", Kind::Amount, "The maximum value of each output"),
         FEE_RATE,
     ],
-    description: "Quarry: merges up to 600 confirmed outputs of a similar depth in one transaction. `txid` is null if there is nothing to merge, and `complete` is false if another call would merge more.",
-    result: "{\"txid\": \"hex\"|null, \"inputs\": n, \"fee\": n, \"complete\": true|false} (object)",
+    description: "Quarry: merges up to 600 confirmed outputs of a similar depth in one \
+        transaction. `txid` is null if there is nothing to merge, and `complete` is false if \
+        another call would merge more.",
+    result: "{\"txid\": \"hex\"|null, \"inputs\": n, \"fee\": n, \"complete\": true|false} \
+        (object)",
     run: mergeoutputs,
 };
 
@@ -138,12 +154,16 @@ fn address_or_any(call: &Call<'_>, name: &'static str) -> Result<Option<PubkeyHa
     Ok(Some(call.args.required_address(name, version)?))
 }
 
+/// Reads and validates the optional idempotency key.
 fn payment_id(call: &Call<'_>) -> Result<Option<String>, RpcError> {
     call.args.text(ID.name).map(check_payment_id).transpose().map_err(RpcError::invalid_parameter)
 }
 
-/// Pays an order from the selected wallet. A node that is behind its network cannot tell whether the
-/// order's ID has been paid. If it is only briefly behind, this waits for it and tries again.
+/// Pays an order from the selected wallet, and converts a failure with `rpc_error`.
+///
+/// A node that is behind its network may lack the transaction that has already paid the order's ID,
+/// so paying could pay twice. If the node is only briefly behind, this waits for it to catch up and
+/// then tries once more.
 fn pay_order(
     call: &Call<'_>,
     order: &Order,
@@ -189,6 +209,8 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
     }))
 }
 
+/// Spends a batch of small coins to a single output. If there is nothing to merge, no transaction
+/// is sent.
 fn mergeoutputs(call: &Call<'_>) -> RpcResult {
     let from = address_or_any(call, "from")?;
     let to = address_or_any(call, "to")?;
@@ -226,7 +248,8 @@ fn mergeoutputs(call: &Call<'_>) -> RpcResult {
     })
 }
 
-/// Sends `request` with the arguments that `sendtoaddress` and `sendmany` share.
+/// Sends `request` with the arguments that `sendtoaddress` and `sendmany` share. `reason` says
+/// where the fee rate came from, for the verbose result.
 fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
     let request = SpendRequest {
         replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(true),

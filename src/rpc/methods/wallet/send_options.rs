@@ -24,6 +24,7 @@ use crate::methods::util::ESTIMATE_MODE;
 use crate::schema::arguments::Arguments;
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
+/// The name of the option that lists preselected inputs.
 const INPUTS: &str = "inputs";
 /// Options that control whether the transaction is broadcast.
 const BROADCAST_OPTIONS: &[Param] = &[
@@ -157,7 +158,8 @@ fn sendall(call: &Call<'_>) -> RpcResult {
     })
 }
 
-/// Parses the `recipients` of `sendall`. A recipient without an amount gets a share of the remainder.
+/// Parses the `recipients` of `sendall`. A recipient without an amount gets a share of the
+/// remainder.
 fn sweep_recipients(call: &Call<'_>) -> Result<Vec<(PubkeyHash, Option<Amount>)>, RpcError> {
     let mut parsed = Vec::new();
     for value in call.args.list("recipients").unwrap_or_default() {
@@ -177,7 +179,8 @@ fn sweep_recipients(call: &Call<'_>) -> Result<Vec<(PubkeyHash, Option<Amount>)>
     Ok(parsed)
 }
 
-/// Rejects the options of `sendall` that filter the wallet's coins, for a call that lists its inputs.
+/// Rejects the options of `sendall` that filter the wallet's coins, for a call that lists its
+/// inputs.
 fn reject_coin_filters(options: &Arguments<'_>) -> Result<(), RpcError> {
     let conflicting = if options.any("send_max").is_some() {
         "send_max"
@@ -189,7 +192,8 @@ fn reject_coin_filters(options: &Arguments<'_>) -> Result<(), RpcError> {
     Err(RpcError::invalid_parameter(format!("Cannot combine {conflicting} with specific inputs.")))
 }
 
-/// Looks up an input of `sendall`, which unlike `send` replaces no transaction.
+/// Looks up a preselected input of `sendall`, which must be an unspent wallet coin. Unlike `send`,
+/// `sendall` does not replace a mempool transaction that already spends the coin.
 fn unspent_coin(open: &OpenWallet<'_>, outpoint: &OutPoint) -> Result<WalletCoin, RpcError> {
     match (open.tx_store.coin(outpoint), open.tx_store.output(outpoint)) {
         (Some(coin), _) => Ok(spend::wallet_coin(&coin)),
@@ -202,8 +206,8 @@ fn unspent_coin(open: &OpenWallet<'_>, outpoint: &OutPoint) -> Result<WalletCoin
     }
 }
 
-/// Converts an error of `sendall`. Insufficient funds get Bitcoin Core's wording, which says whether
-/// the fee, the fixed amounts or only their sum exceeds the coins.
+/// Converts an error of `sendall`. Insufficient funds get Bitcoin Core's wording, which says
+/// whether the fee, the fixed amounts or only their sum exceeds the coins.
 fn sweep_error(error: Error, recipients: &[(PubkeyHash, Option<Amount>)]) -> RpcError {
     let Error::Payment(PaymentError::NotEnoughFunds { available, needed }) = error else {
         return error.into();
@@ -241,9 +245,9 @@ fn send(call: &Call<'_>) -> RpcResult {
     })
 }
 
-/// Reads the preselected inputs and the lock time, which is `None` if the wallet chooses it. As in
-/// Bitcoin Core, the default is 0 instead if an input has a sequence number that the wallet would
-/// not use.
+/// Reads the preselected inputs and the lock time. A lock time of `None` leaves the choice to the
+/// wallet. As in Bitcoin Core, an omitted lock time becomes 0 instead if an input has a sequence
+/// number that the wallet would not use.
 fn inputs_and_lock_time(options: &Arguments<'_>) -> Result<(Vec<TxIn>, Option<u32>), RpcError> {
     let lock_time = raw_transaction::lock_time(options)?;
     let replaceable = options.boolean(REPLACEABLE.name);
@@ -273,6 +277,8 @@ fn finish(
     options: &Arguments<'_>,
 ) -> RpcResult {
     let fee = amount(prepared.fee);
+
+    // Without all the keys, return a PSBT with the signatures that the wallet can provide.
     let is_foreign = |coin: &WalletCoin| !open.wallet.owns(&coin.coin.pubkey_hash);
     if !open.wallet.has_private_keys() || prepared.coins.iter().any(is_foreign) {
         let mut psbt = Psbt::of(&prepared.tx)?;
@@ -291,6 +297,7 @@ fn finish(
         return Ok(json!({ "txid": signed.txid, "complete": true, "fee": fee }));
     }
 
+    // The caller wants the signed transaction back, without a broadcast.
     let unsigned = prepared.tx.clone();
     let signed = spend::sign(&call.wallet_context(), open, prepared)?;
     let psbt = complete_psbt(call, open, &unsigned, &signed.tx)?;

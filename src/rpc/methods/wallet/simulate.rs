@@ -22,7 +22,8 @@ pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
         ),
         optional("options", Kind::Object, "Ignored options").with_options(&[&[INCLUDE_WATCHONLY]]),
     ],
-    description: "Returns the change in the wallet's balance if the transactions were signed and broadcast. They may be unsigned or have no inputs.",
+    description: "Returns the change in the wallet's balance if the transactions were signed and \
+        broadcast. They may be unsigned or have no inputs.",
     result: "{\"balance_change\": n} (object)",
     run: simulaterawtransaction,
 };

@@ -1,4 +1,7 @@
 //! `listunspent`. Coins are collected under the wallet lock and formatted after releasing it.
+//!
+//! A wallet may have 100,000 coins, so the JSON text is written directly. The fields that depend
+//! only on a coin's address are serialized once for each address.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -35,7 +38,8 @@ pub(crate) const LISTUNSPENT: Method = Method {
         optional(
             "include_unsafe",
             Kind::Boolean,
-            "Include unconfirmed outputs of transactions from others, of fee bumps and of the transactions that they replaced (default: true)",
+            "Include unconfirmed outputs of transactions from others, of fee bumps and of the \
+             transactions that they replaced (default: true)",
         ),
         optional("query_options", Kind::Object, "Further filters").with_options(&[&[
             optional("minimumAmount", Kind::Amount, "The minimum value of each coin")
@@ -56,8 +60,15 @@ pub(crate) const LISTUNSPENT: Method = Method {
             .with_default("false"),
         ]]),
     ],
-    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent. An output in the mempool has the count, size and fees (in satoshis) of its transaction and that transaction's unconfirmed ancestors. Quarry: `origin` is the height of the highest block whose loss could erase the output; it is absent on regtest.",
-    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"ancestorcount\"?: n, \"ancestorsize\"?: n, \"ancestorfees\"?: n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false, \"origin\"?: n}, ...] (array)",
+    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent. An \
+        output in the mempool has the count, size and fees (in satoshis) of its transaction and \
+        that transaction's unconfirmed ancestors. Quarry: `origin` is the height of the highest \
+        block whose loss could erase the output; it is absent on regtest.",
+    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \
+        \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"ancestorcount\"?: n, \
+        \"ancestorsize\"?: n, \"ancestorfees\"?: n, \"spendable\": true, \"solvable\": true|false, \
+        \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false, \
+        \"origin\"?: n}, ...] (array)",
     run: listunspent,
 };
 
@@ -109,6 +120,7 @@ struct Unspent {
     listed: ListedCoin,
     /// The position of the coin's address in [`Listing::hashes`].
     address_position: usize,
+    /// The `safe` of the result: false for an unconfirmed coin that the wallet cannot rely on.
     is_safe: bool,
     /// The height of the highest block whose loss could erase the coin.
     origin: Option<u32>,
@@ -124,7 +136,8 @@ struct Listing {
     /// The descriptor and the derivation index of each address.
     sources: Vec<Option<(Source, u32)>>,
     descriptors: HashMap<Source, Descriptor>,
-    /// The wallet's count of descriptor changes, which validates cached address data.
+    /// How often the wallet's descriptors have changed. The wallet caches the texts of each
+    /// address, and uses this count to tell whether that cache is still valid.
     key_changes: u64,
 }
 
@@ -168,6 +181,7 @@ impl Listing {
         self.hashes.len() - 1
     }
 
+    /// The descriptor and the derivation index of the address at `position` in `hashes`.
     fn source(&self, position: usize) -> Option<(&Descriptor, u32)> {
         let (source, index) = (*self.sources.get(position)?)?;
         Some((self.descriptors.get(&source)?, index))
@@ -229,7 +243,8 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
     call.raw_result(render_coins(&call.context.mempool, &listing.coins, &address_fields)?)
 }
 
-/// Serializes the coins as a JSON array. `address_fields` has the serialized fields of each address.
+/// Serializes the coins as a JSON array. `address_fields` has the serialized fields of each
+/// address.
 fn render_coins(
     mempool: &MempoolHandle,
     coins: &[Unspent],
@@ -263,6 +278,8 @@ fn render_coins(
     Ok(text)
 }
 
+/// Appends a coin's JSON object to `text`. `ancestors` holds the totals of the coin's transaction
+/// and its unconfirmed ancestors, if that transaction is in the mempool.
 fn put_coin(text: &mut String, coin: &Unspent, address_fields: &str, ancestors: Option<Package>) {
     let OutPoint { txid, vout } = coin.listed.outpoint;
     let amount = coin.listed.coin.value.to_decimal_string8();
@@ -271,7 +288,8 @@ fn put_coin(text: &mut String, coin: &Unspent, address_fields: &str, ancestors: 
     // Writing to a string cannot fail.
     let _ = write!(
         text,
-        r#"{{"txid":"{txid}","vout":{vout},{address_fields},"amount":{amount},"confirmations":{confirmations},"safe":{safe}"#
+        "{{\"txid\":\"{txid}\",\"vout\":{vout},{address_fields},\"amount\":{amount},\
+         \"confirmations\":{confirmations},\"safe\":{safe}"
     );
     if let Some(origin) = coin.origin {
         let _ = write!(text, r#","origin":{origin}"#);
