@@ -112,8 +112,14 @@ impl Engine {
         let shared =
             SharedState::new(spec, store, block_index, events).map_err(ChainError::Thread)?;
         let shared = Arc::new(shared);
-        let mut engine =
-            Self { shared, stats, coins: CoinCache::default(), sync_writes, unsynced_blocks: 0, archived_count };
+        let mut engine = Self {
+            shared,
+            stats,
+            coins: CoinCache::default(),
+            sync_writes,
+            unsynced_blocks: 0,
+            archived_count,
+        };
         if is_new {
             engine.write_genesis(genesis, genesis_hash)?;
         } else {
@@ -142,7 +148,8 @@ impl Engine {
 
     /// Archives the blocks that have become old. No tip change may be in progress.
     pub(super) fn archive_old_blocks(&mut self) -> Result<(), StorageError> {
-        let archived_count = archive::extend(&self.shared.store, self.archived_count, self.stats.height)?;
+        let archived_count =
+            archive::extend(&self.shared.store, self.archived_count, self.stats.height)?;
         let has_grown = archived_count > self.archived_count;
         self.archived_count = archived_count;
         if has_grown {

@@ -599,7 +599,8 @@ impl BlockIndex {
         // gap.
         let linked_count = shared
             .partition_point(|hash| self.get(hash).is_some_and(|record| record.received.is_some()));
-        let gap_height = shared_start_height + u32::try_from(linked_count).expect("heights are 32-bit");
+        let gap_height =
+            shared_start_height + u32::try_from(linked_count).expect("heights are 32-bit");
         (gap_height..)
             .zip(shared[linked_count..].iter().chain(&branch))
             .filter(|(_, hash)| !self.has_body(hash))

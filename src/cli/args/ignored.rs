@@ -32,8 +32,11 @@ pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<St
             && sub_matches.value_source("chain") == Some(ValueSource::CommandLine)
             && !sub_matches.contains_id("attach")
         {
-            return Some("--chain has no effect, because a scenario has its own chain; change that \
-                with --set KEY=VALUE".to_owned());
+            return Some(
+                "--chain has no effect, because a scenario has its own chain; change that \
+                with --set KEY=VALUE"
+                    .to_owned(),
+            );
         }
         command = subcommand;
         matches = sub_matches;

@@ -198,10 +198,8 @@ pub(crate) enum NetworkCommand {
         count: NonZeroU32,
     },
     /// Pay from one node's wallet to another's, and print the txid
-    #[command(
-        after_help = "Examples:\n  quarry network pay 1 2 10\n  quarry network pay 1 3 10 \
-            --double-spend TXID --via 3"
-    )]
+    #[command(after_help = "Examples:\n  quarry network pay 1 2 10\n  quarry network pay 1 3 10 \
+            --double-spend TXID --via 3")]
     Pay(PayArgs),
     /// Add a node
     Add,

@@ -61,7 +61,8 @@ pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
     if out.is_json() && args.count.is_some() {
         return Err(CliError::Usage(
             "--follow with --json prints every payment, so it takes no --count; to leave out the \
-             earlier ones, use --cursor now".to_owned(),
+             earlier ones, use --cursor now"
+                .to_owned(),
         ));
     }
     wallet_access::check_exists(context)?;

@@ -205,8 +205,10 @@ pub(super) async fn confirmed_transactions(
 ) -> ApiResult {
     // The mempool is needed only to recognise a `last_seen` that is unconfirmed.
     let selector = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
-    respond_with_list(&site, kind, &id, selector, move |view, owner| confirmed_page(view, owner, last_seen))
-        .await
+    respond_with_list(&site, kind, &id, selector, move |view, owner| {
+        confirmed_page(view, owner, last_seen)
+    })
+    .await
 }
 
 /// `GET /address/{id}/txs/mempool`: the newest unconfirmed transactions. It has no further pages.

@@ -159,7 +159,9 @@ impl Placement {
         let mut random = Random::new(seed, "regions");
         let of_node = given
             .iter()
-            .map(|region| region.unwrap_or_else(|| assignments.swap_remove(random.below(assignments.len()))))
+            .map(|region| {
+                region.unwrap_or_else(|| assignments.swap_remove(random.below(assignments.len())))
+            })
             .collect();
         Self { regions: regions.into(), of_node, is_random }
     }

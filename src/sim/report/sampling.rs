@@ -209,9 +209,11 @@ impl<'a> Sampling<'a> {
                 Some(revenue) => relative_variance(revenue, revenue.value()?)?,
                 None => find_variance,
             };
-            let rest = (1.0 - uncorrected) * block_variance + inherited * (find_variance + 1.0 / self.finds);
+            let rest = (1.0 - uncorrected) * block_variance
+                + inherited * (find_variance + 1.0 / self.finds);
             let sample_variance = relative_variance(&rate.sample, rate.sample.value()?)?;
-            (sample_variance > 0.0).then(|| uncorrected + rest * self.main_blocks / blocks / sample_variance)
+            (sample_variance > 0.0)
+                .then(|| uncorrected + rest * self.main_blocks / blocks / sample_variance)
         };
 
         // The first retarget falls short by the blocks that the faster finds make stale.

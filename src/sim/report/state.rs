@@ -196,7 +196,8 @@ impl Marker {
             return Vec::new();
         };
         let readable_entries = entries.filter_map(Result::ok);
-        let files = readable_entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+        let files =
+            readable_entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
         files.filter_map(|entry| Self::parse(entry.file_name().to_str()?)).collect()
     }
 

@@ -31,20 +31,11 @@ pub struct Role {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Sighting {
     /// Some node has mined a block.
-    Found {
-        block: BlockId,
-        miner: usize,
-    },
+    Found { block: BlockId, miner: usize },
     /// A node has made a block its tip.
-    Tip {
-        block: BlockId,
-        node: usize,
-    },
+    Tip { block: BlockId, node: usize },
     /// A public block has reached an attacker over a link.
-    Learned {
-        block: BlockId,
-        node: usize,
-    },
+    Learned { block: BlockId, node: usize },
 }
 
 /// What the attacker knows about one node.

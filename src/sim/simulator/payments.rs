@@ -171,7 +171,14 @@ impl Payments {
 
     /// Changes where a node has a payment. If the payment enters or leaves the mempool, this is
     /// logged with `reason`.
-    fn set(&mut self, payment: usize, node: usize, new: Holding, reason: &str, output: &mut Output) {
+    fn set(
+        &mut self,
+        payment: usize,
+        node: usize,
+        new: Holding,
+        reason: &str,
+        output: &mut Output,
+    ) {
         let old = self.all[payment].set_holding(node, new);
         let was_in_mempool = old == Holding::Mempool;
         let is_in_mempool = new == Holding::Mempool;

@@ -177,7 +177,8 @@ impl Wallet {
         coin_type: u32,
         branch: Branch,
     ) -> Result<PubkeyHash, WalletError> {
-        let exhausted_error = |index| WalletError::IndexOutOfRange { what: "address index", found: index };
+        let exhausted_error =
+            |index| WalletError::IndexOutOfRange { what: "address index", found: index };
         // Choose the index under the write lock: another process may have revealed addresses.
         let (import, index) = self.modify(|file, unlocked| {
             let (import, index) =

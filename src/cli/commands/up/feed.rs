@@ -25,7 +25,9 @@ const MAX_LINES_PER_TOPIC: usize = 3;
 /// The kind of an activity. Only activities of the same topic are summarised together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Topic {
-    Peer { has_joined: bool },
+    Peer {
+        has_joined: bool,
+    },
     Block,
     Payment(Direction, PaymentState),
     Reorg,

@@ -13,10 +13,7 @@ use super::selfish;
 pub enum Kind {
     /// Tries again and again to reverse `confirmations` blocks, and abandons an attempt when it is
     /// `give_up` blocks behind.
-    Race {
-        confirmations: u32,
-        give_up: u32,
-    },
+    Race { confirmations: u32, give_up: u32 },
     /// Eyal and Sirer's selfish mining.
     Selfish,
     /// Selfish mining that risks a tie when its lead has shrunk to one block.
@@ -24,15 +21,10 @@ pub enum Kind {
     /// Like `LeadStubborn`, but also withholds the block that would decide a tie.
     EqualForkStubborn,
     /// Abandons its chain when it is `give_up` blocks behind.
-    TrailStubborn {
-        give_up: u32,
-    },
+    TrailStubborn { give_up: u32 },
     /// The strategy with the highest revenue for an attacker that has `share` of the hash rate, and
     /// on whose block the fraction `gamma` of the honest hash rate mines in a tie.
-    Optimal {
-        share: f64,
-        gamma: f64,
-    },
+    Optimal { share: f64, gamma: f64 },
     /// A table from the scenario file, in which the first matching rule decides.
     Rules(Arc<[Rule]>),
     /// A program that the user has named with `--strategy`.
