@@ -109,6 +109,7 @@ fn unusual_locators_are_rejected_or_get_a_bounded_response() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         fixture.victim.mine_many(3, 20).await;
+        agree("the mined blocks", &[&fixture.victim, &fixture.witness]).await;
         let peer = fixture.join(&Keypair::generate_ed25519()).await;
         let unknown = |number| BlockHash::from_bytes([number; 32]);
         let send_and_receive = |count: u8| {
