@@ -83,7 +83,7 @@ fn failed_read_never_yields_a_wrong_result() {
     let datadir = DataDir::copy_of(&old_chain().datadir.path);
     let expected = datadir.assert_consistent("before");
     let (mut failed, mut nth) = (0, 1);
-    let step = setting("QUARRY_TEST_STEP", 6);
+    let step = setting("QUARRY_TEST_STEP", sized(24, 6));
     loop {
         let injection = Injection::new("pread64", "error=EIO", &nth.to_string(), &[]);
         let output = injection.run(&datadir, &["verify-chain", "--json"]);
