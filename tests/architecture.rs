@@ -280,6 +280,17 @@ fn lab_reaches_the_simulator_through_traits() {
     }
 }
 
+/// Quarry's own calls use `quarry_rpc::requests`, so that the compiler checks them.
+#[test]
+fn only_the_rpc_command_calls_a_method_by_name() {
+    let users: BTreeSet<_> = sources(&root().join("src"))
+        .iter()
+        .filter(|path| names(&product_code(path), "call_by_name"))
+        .map(|path| module_of(path))
+        .collect();
+    assert_eq!(users, BTreeSet::from(["cli/commands/rpc", "rpc/client"].map(str::to_owned)));
+}
+
 /// The default target of `tracing` has the crate's name, which no documented log filter matches.
 #[test]
 fn lower_crates_log_only_with_a_documented_target() {

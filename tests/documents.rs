@@ -216,7 +216,7 @@ fn links_in_the_manual_have_targets() {
     run_tool("check_links.py", &[]);
 }
 
-/// Every RPC method describes its result in the notation that OpenRPC schemas are generated from.
+/// An empty schema would accept any result.
 #[test]
 fn every_rpc_method_has_a_result_schema() {
     let document = quarry_rpc::openrpc();
@@ -224,7 +224,7 @@ fn every_rpc_method_has_a_result_schema() {
     assert!(methods.len() > 30);
     for method in methods {
         let schema = method["result"]["schema"].as_object().expect("a schema");
-        assert!(!schema.is_empty(), "cannot parse the result description of {}", method["name"]);
+        assert!(!schema.is_empty(), "{} does not describe its result", method["name"]);
     }
 }
 

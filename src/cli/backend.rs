@@ -9,9 +9,8 @@ use std::time::{Duration, Instant};
 use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, Decode};
 use quarry_node::{NetworkDir, Occupant, OfflineChain, OfflineWallets, OpenError};
-use quarry_rpc::results::GetBlockchainInfo;
-use quarry_rpc::{Client, ClientError};
-use serde_json::json;
+use quarry_rpc::results::GetBlockHash;
+use quarry_rpc::{Client, ClientError, requests};
 
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
@@ -30,8 +29,6 @@ pub(crate) const HASHES_PER_REQUEST: usize = 1_000;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between attempts to find the node or open the database.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The verbosity with which `getblock` returns the serialized block.
-const RAW_VERBOSITY: u8 = 0;
 
 /// The source from which a command reads the chain.
 pub(crate) enum Backend {
@@ -115,8 +112,7 @@ impl Backend {
                 Ok((tip.height, tip.hash))
             }
             Self::Online(client) => {
-                let info: GetBlockchainInfo =
-                    client.get("getblockchaininfo", json!([])).or_fail()?;
+                let info = client.get(&requests::getblockchaininfo()).or_fail()?;
                 Ok((info.blocks, info.bestblockhash))
             }
         }
@@ -127,13 +123,17 @@ impl Backend {
         &self,
         heights: impl Iterator<Item = u32>,
     ) -> CliResult<Vec<BlockHash>> {
-        let hashes = match self {
+        let hashes: Option<Vec<BlockHash>> = match self {
             Self::Offline(chain) => heights.map(|height| chain.hash_at(height)).collect(),
             Self::Online(client) => {
-                match client.get_each("getblockhash", heights.map(|height| json!([height]))) {
+                let batch: Vec<_> = heights.map(requests::getblockhash).collect();
+                match client.get_each(&batch) {
                     // The node rejects a height above its tip, so the chain has become shorter.
                     Err(ClientError::Rpc(_)) => None,
-                    response => Some(response.or_fail()?),
+                    response => {
+                        let hashes = response.or_fail()?;
+                        Some(hashes.into_iter().map(|GetBlockHash(hash)| hash).collect())
+                    }
                 }
             }
         };
@@ -156,8 +156,8 @@ impl Backend {
         };
         for heights in &(0..=height).chunks(HASHES_PER_REQUEST) {
             for hashes in self.hashes_at(heights)?.chunks(BLOCKS_PER_REQUEST) {
-                let params = hashes.iter().map(|hash| json!([hash, RAW_VERBOSITY]));
-                for text in client.get_each::<String>("getblock", params).or_fail()? {
+                let batch: Vec<_> = hashes.iter().copied().map(requests::getblock_hex).collect();
+                for text in client.get_each(&batch).or_fail()? {
                     visit(&hex::decode(text).or_fail_to("decode the getblock response")?)?;
                 }
             }
@@ -173,8 +173,7 @@ impl Backend {
                 .or_fail()?
                 .ok_or_else(|| CliError::Failure(format!("block {hash} is not stored"))),
             Self::Online(client) => {
-                let text: String =
-                    client.get("getblock", json!([hash, RAW_VERBOSITY])).or_fail()?;
+                let text = client.get(&requests::getblock_hex(*hash)).or_fail()?;
                 hex::decode(text).or_fail_to("decode the getblock response")
             }
         }

@@ -5,9 +5,9 @@ use std::io::{self, IsTerminal};
 use quarry_core::keys::Address;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input;
-use quarry_rpc::Client;
+use quarry_rpc::results::ListWallets;
+use quarry_rpc::{Client, requests};
 use quarry_wallet::{Branch, Wallet, WalletError};
-use serde_json::json;
 
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
@@ -79,8 +79,8 @@ pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
         return;
     }
     // Without the list there is nothing to warn of, and the command's next call reports the error.
-    let loaded: Vec<String> = client.get("listwallets", json!([])).unwrap_or_default();
-    if let [only] = loaded.as_slice()
+    if let Ok(ListWallets(loaded)) = client.get(&requests::listwallets())
+        && let [only] = loaded.as_slice()
         && !only.is_empty()
     {
         context.out.note(format_args!(

@@ -2,16 +2,16 @@
 //! process. The wallet commands therefore take the same path with and without a node.
 
 use std::path::Path;
+use std::time::Duration;
 
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, PubkeyHash, Txid};
 use quarry_network::has_had_peers;
 use quarry_node::{OfflineWallets, shell_word};
-use quarry_rpc::results::{GetBlockchainInfo, GetWalletBalance};
-use quarry_rpc::{Client, ClientError, RpcError, code};
-use quarry_wallet::FeeRate;
+use quarry_rpc::requests::{self, Request};
+use quarry_rpc::results::{ConnectionCount, GetBlockchainInfo, GetWalletBalance};
+use quarry_rpc::{Client, ClientError, code};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 
 use super::backend::{Backend, IfMissing, open_wallets, rpc_failure};
 use super::context::Context;
@@ -23,8 +23,8 @@ use super::term::passphrase::Secret;
 use super::term::progress;
 use super::wallet_access::{note_if_default_joins, with_passphrase_hint};
 
-/// Unlock timeout of the wallet, in seconds. It matters only if relocking after the payment fails.
-const UNLOCK_SECONDS: u64 = 60;
+/// Unlock timeout of the wallet. It matters only if relocking after the payment fails.
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
 /// our unlock and our payment.
 const UNLOCK_TRIES: u32 = 2;
@@ -70,18 +70,12 @@ impl<'a> WalletClient<'a> {
     }
 
     /// Calls a method, for a caller that handles some errors itself.
-    pub(crate) fn call<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        params: Value,
-    ) -> Result<T, ClientError> {
+    pub(crate) fn call<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, ClientError> {
         match &self.service {
-            Service::Node(client) => client.get(method, params),
+            Service::Node(client) => client.get(request),
             Service::InProcess(wallets) => {
                 let name = self.context.named_wallet().unwrap_or_default();
-                let result = wallets.call(name, method, params).map_err(ClientError::Rpc)?;
-                serde_json::from_value(result)
-                    .map_err(|error| ClientError::Rpc(RpcError::internal(error)))
+                wallets.get(name, request).map_err(ClientError::Rpc)
             }
         }
     }
@@ -89,11 +83,11 @@ impl<'a> WalletClient<'a> {
     /// Calls a method that changes nothing. The first call may load the wallet, which can take
     /// long. An in-process wallet logs its progress; while a node loads the wallet, a spinner is
     /// shown.
-    pub(crate) fn query<T: DeserializeOwned>(&self, method: &str, params: Value) -> CliResult<T> {
+    pub(crate) fn query<T: DeserializeOwned>(&self, request: &Request<T>) -> CliResult<T> {
         let result = if self.has_node() {
-            progress::during("The node is loading the wallet", || self.call(method, params))
+            progress::during("The node is loading the wallet", || self.call(request))
         } else {
-            self.call(method, params)
+            self.call(request)
         };
         result.map_err(|error| self.failure(error))
     }
@@ -105,17 +99,19 @@ impl<'a> WalletClient<'a> {
 
     /// Returns the balance of one of the wallet's addresses, or of the whole wallet.
     pub(crate) fn balance(&self, address: Option<Address>) -> CliResult<GetWalletBalance> {
-        self.query("getwalletbalance", json!([address.map(|address| address.to_string())]))
+        self.query(&requests::getwalletbalance(address))
     }
 
     pub(crate) fn chain(&self) -> CliResult<GetBlockchainInfo> {
-        self.query("getblockchaininfo", json!([]))
+        self.query(&requests::getblockchaininfo())
     }
 
     /// Returns whether a peer is connected.
     pub(crate) fn has_peer(&self) -> bool {
         self.has_node()
-            && self.call::<usize>("getconnectioncount", json!([])).is_ok_and(|count| count > 0)
+            && self
+                .call(&requests::getconnectioncount())
+                .is_ok_and(|ConnectionCount(count)| count > 0)
     }
 
     /// Returns whether no peer is connected, although this data directory's node has known peers
@@ -131,7 +127,7 @@ impl<'a> WalletClient<'a> {
             note_if_default_joins(context, client);
         }
         let name = context.named_wallet().unwrap_or_default();
-        match self.call::<Value>("loadwallet", json!([name])) {
+        match self.call(&requests::loadwallet(name)) {
             // `loadwallet` also succeeds for a default wallet that was already loaded.
             Ok(_) if name.is_empty() || !self.has_node() => {}
             Ok(_) => context.out.note(format_args!(
@@ -154,8 +150,7 @@ impl<'a> WalletClient<'a> {
     pub(crate) fn send<T: DeserializeOwned>(
         &mut self,
         interrupts: &Interrupts,
-        method: &str,
-        params: &Value,
+        request: &Request<T>,
     ) -> CliResult<Result<T, ClientError>> {
         if !self.has_node() {
             // Check the mining address now. `deliver` needs it, but runs only after the payment is
@@ -164,7 +159,7 @@ impl<'a> WalletClient<'a> {
         }
 
         interrupts.defer();
-        let mut response = self.call(method, params.clone());
+        let mut response = self.call(request);
         if needs_unlock(&response) {
             self.obtain_passphrase(interrupts)?;
             for _ in 0..UNLOCK_TRIES {
@@ -172,13 +167,13 @@ impl<'a> WalletClient<'a> {
                 if interrupts.is_pending() {
                     break;
                 }
-                response = self.call(method, params.clone());
+                response = self.call(request);
                 if !needs_unlock(&response) {
                     break;
                 }
             }
             // If this fails, the unlock timeout relocks the wallet.
-            let _ = self.call::<()>("walletlock", json!([]));
+            let _ = self.call(&requests::walletlock());
         }
 
         if needs_unlock(&response) && interrupts.is_pending() {
@@ -209,7 +204,7 @@ impl<'a> WalletClient<'a> {
     /// Unlocks the wallet with the cached passphrase.
     fn unlock(&self) -> CliResult {
         let passphrase = self.passphrase.as_deref().map_or("", String::as_str);
-        self.call("walletpassphrase", json!([passphrase, UNLOCK_SECONDS]))
+        self.call(&requests::walletpassphrase(passphrase, UNLOCK_TIMEOUT))
             .map_err(|error| with_passphrase_hint(rpc_failure(error), passphrase))
     }
 
@@ -296,10 +291,4 @@ pub(crate) fn failure(context: &Context, error: ClientError) -> CliError {
                 .replace("-maxtxfee, maxfeerate", "--max-tx-fee")
         }),
     }
-}
-
-/// Formats a fee rate in satoshis per byte, as the RPC methods expect it.
-pub(crate) fn per_byte(rate: FeeRate) -> String {
-    let per_kilobyte = rate.units_per_kilobyte();
-    format!("{}.{:03}", per_kilobyte / 1000, per_kilobyte % 1000)
 }

@@ -39,7 +39,9 @@ pub use generate::{
 };
 pub use genesis::mine_genesis;
 pub use quarry_core::sha256d::Kernel;
-pub use regtest::{AutoMining, Regtest, RegtestError, ReorgChanges, faucet_payout};
+pub use regtest::{
+    AutoMining, BlockId, DoubleSpend, Regtest, RegtestError, Reorg, ReorgChanges, faucet_payout,
+};
 pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
     check_line, serve as serve_stratum,

@@ -1,14 +1,14 @@
 //! Calls RPC methods within the process, without a server.
 
-use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_http::{Permit, PermitPool};
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 use tokio::runtime::{Builder, Runtime};
 
+use super::requests::Request;
 use super::schema::arguments::Arguments;
 use super::schema::method::Call;
 use super::{RpcContext, RpcError, methods};
@@ -34,24 +34,24 @@ impl InProcess {
         })
     }
 
-    /// Calls a method as if the request had been sent to `/wallet/NAME`, where `wallet` is the
-    /// name. Blocks until the handler returns.
-    pub fn call(&self, wallet: &str, method: &str, params: Value) -> Result<Value, RpcError> {
-        let method = methods::find(method).ok_or_else(|| RpcError::internal(method))?;
+    /// Handles a request as if it had been sent to `/wallet/NAME`, where `wallet` is the name.
+    /// Blocks until the handler returns.
+    pub fn get<T: DeserializeOwned>(
+        &self,
+        wallet: &str,
+        request: &Request<T>,
+    ) -> Result<T, RpcError> {
+        let method =
+            methods::find(request.method).ok_or_else(|| RpcError::internal(request.method))?;
         let call = Call {
             context: &self.context,
-            args: &Arguments::bind(method.params, params, || method.help())?,
+            args: &Arguments::bind(method.params, request.params.clone(), || method.help())?,
             cancelled: &self.context.stop,
             runtime: self.runtime.handle(),
             wallet: Some(wallet),
             permit: &self.permit,
-            raw_json: Cell::new(None),
         };
-        let result = (method.run)(&call)?;
-        // A handler with a large result leaves it here as JSON text, and returns null.
-        match call.raw_json.take() {
-            Some(text) => serde_json::from_str(&text).map_err(RpcError::internal),
-            None => Ok(result),
-        }
+        let result = method.run.respond(&call)?;
+        serde_json::from_str(&result).map_err(RpcError::internal)
     }
 }

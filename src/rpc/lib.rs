@@ -12,7 +12,8 @@
 //! | `in_process` | the same methods without a server, for commands that run without a node |
 //! | `schema` | method and parameter definitions, argument binding, OpenRPC, `docs/rpc.md` |
 //! | `methods` | the method table and handlers, one module per help category |
-//! | `results` | the result structs that handlers share with the CLI and the lab |
+//! | `results` | the type of each result, whose doc comments are its help text |
+//! | `requests` | the typed calls that the CLI and the lab make |
 //! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
 //! | `context` | the node services and settings available to handlers |
 //! | `error` | error codes, and the mapping from other crates' errors |
@@ -25,8 +26,8 @@ mod error;
 mod in_process;
 mod json;
 mod methods;
+pub mod requests;
 mod restart;
-#[allow(missing_docs)]
 pub mod results;
 mod schema;
 mod server;
@@ -48,6 +49,7 @@ pub use server::users::RpcUser;
 pub use server::{RpcConfig, limits, router};
 
 pub use in_process::InProcess;
+pub use methods::is_method;
 pub use restart::{ClockChange, Restart};
 #[cfg(test)]
 pub(crate) use server::MAX_BODY;

@@ -42,8 +42,8 @@ fn running_node_returns_to_the_snapshot_and_its_clients_keep_working() {
     let later = state(&datadir);
     datadir.run(&["snapshot", "save", "later"]).ok();
     for _ in 0..2 {
-        client.call("restoresnapshot", json!(["base"])).expect("restore");
-        assert_eq!(client.call("getrawmempool", json!([])).expect("no refusal"), saved[1]);
+        client.call_by_name("restoresnapshot", json!(["base"])).expect("restore");
+        assert_eq!(client.call_by_name("getrawmempool", json!([])).expect("no refusal"), saved[1]);
         assert_eq!(state(&datadir), saved);
         move_on(&datadir);
     }

@@ -21,7 +21,7 @@ use crate::support::{
 const START: u64 = WALLET_BLOCKS as u64;
 
 fn call(client: &Client, method: &str, params: Value) -> Value {
-    let result = client.call(method, params);
+    let result = client.call_by_name(method, params);
     result.unwrap_or_else(|error| panic!("{method}: {error}"))
 }
 

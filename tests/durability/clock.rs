@@ -63,12 +63,12 @@ fn clock_jumps_are_logged_and_survived() {
         for method in
             ["getpeerinfo", "getmempoolinfo", "getbalances", "getmininginfo", "listbanned"]
         {
-            client.call(method, json!([])).expect("the RPC call succeeds");
+            client.call_by_name(method, json!([])).expect("the RPC call succeeds");
         }
         // Remove blocks with far-future timestamps, which the peer would never accept.
         if tip(&client).height > before && offset > 7_200 {
             let hash = tip(&client).hash;
-            client.call("invalidateblock", json!([hash])).expect("the RPC call succeeds");
+            client.call_by_name("invalidateblock", json!([hash])).expect("the RPC call succeeds");
         }
     }
     clock.set(0);

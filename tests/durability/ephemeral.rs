@@ -16,7 +16,7 @@ fn syncs(flags: &[&str], network: &str) -> (Vec<String>, Vec<String>) {
     let network = datadir.path.join(network);
     wait_until("the node is up", || network.join("node.json").exists());
     let client = Client::find(&network).expect("a running node");
-    let call = |method: &str, params: Value| client.call(method, params).expect(method);
+    let call = |method: &str, params: Value| client.call_by_name(method, params).expect(method);
     // strace writes each line before the call continues.
     let mut seen = 0;
     let mut new_syncs = || {

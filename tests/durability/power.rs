@@ -140,7 +140,7 @@ fn ibd_blocks_are_fsynced_when_idle() {
     let mut node = datadir.up(&[]);
     let client = node.client();
     for block in &old_chain().blocks[1..=BLOCKS] {
-        let response = client.call("submitblock", json!([hex::encode(block.to_bytes())]));
+        let response = client.call_by_name("submitblock", json!([hex::encode(block.to_bytes())]));
         assert_eq!(response.expect("the RPC call succeeds"), Value::Null);
     }
     // The idle fsync follows after 0.2 s on an unloaded machine.

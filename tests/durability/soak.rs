@@ -22,7 +22,8 @@ use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::unix_now;
-use quarry_rpc::{Client, NodeFile};
+use quarry_rpc::results::Uptime;
+use quarry_rpc::{Client, NodeFile, requests};
 use serde_json::{Value, json};
 use test_support::harness::{TIMEOUT, holds_within, resident_kib};
 
@@ -201,7 +202,7 @@ fn resource_usage_stays_bounded_under_sustained_load() {
             // Advance mock time with the rounds. At real time, the timestamp rules allow at most
             // six blocks per second.
             let time = began - (all - rounds) * ROUND;
-            work.call("setmocktime", json!([time])).expect("the RPC call succeeds");
+            work.call_by_name("setmocktime", json!([time])).expect("the RPC call succeeds");
         }
         round(&mut work);
         rounds += 1;
@@ -227,7 +228,7 @@ fn resource_usage_stays_bounded_under_sustained_load() {
     }
     let known = tip(&work);
     await_tip(&follower, &known);
-    let uptime: u64 = work.get("uptime", json!([])).expect("the RPC call succeeds");
+    let Uptime(uptime) = work.get(&requests::uptime()).expect("the RPC call succeeds");
     assert!(uptime >= length.least_true_seconds() * speed, "{uptime} s");
     drop((work, follower, peer, companion));
     match clock {
@@ -256,7 +257,7 @@ fn await_tip(follower: &Client, wanted: &Tip) {
 
 /// Returns the ID of the most recently connected peer.
 fn newest_peer(client: &Client) -> Option<u64> {
-    let peers = client.call("getpeerinfo", json!([])).expect("the RPC call succeeds");
+    let peers = client.call_by_name("getpeerinfo", json!([])).expect("the RPC call succeeds");
     let peers = peers.as_array().expect("a list").iter();
     peers.map(|peer| peer["id"].as_u64().expect("a number")).max()
 }
@@ -264,17 +265,17 @@ fn newest_peer(client: &Client) -> Option<u64> {
 /// Sends three transactions, mines two blocks, and replaces them with three in a reorg.
 fn round(client: &mut Client) {
     for _ in 0..3 {
-        let paid = client.call("sendtoaddress", json!([EXTERNAL_ADDRESS, "0.001"]));
+        let paid = client.call_by_name("sendtoaddress", json!([EXTERNAL_ADDRESS, "0.001"]));
         paid.expect("the wallet has coins");
     }
     let address = &wallet_template().address;
     let mined: Vec<_> =
         (0..2).map(|_| mine(client, address).expect("the RPC call succeeds")).collect();
-    client.call("invalidateblock", json!([mined[0]])).expect("the RPC call succeeds");
+    client.call_by_name("invalidateblock", json!([mined[0]])).expect("the RPC call succeeds");
     for _ in 0..3 {
         mine(client, address).expect("the RPC call succeeds");
     }
-    client.call("reconsiderblock", json!([mined[0]])).expect("the RPC call succeeds");
+    client.call_by_name("reconsiderblock", json!([mined[0]])).expect("the RPC call succeeds");
 }
 
 /// Spawns a thread that sends about a hundred RPC queries per second until `stop` is set.
@@ -303,7 +304,7 @@ fn spawn_queries(
                     continue;
                 }
                 // Error responses count too.
-                let _: Result<Value, _> = client.call(method, params.clone());
+                let _: Result<Value, _> = client.call_by_name(method, params.clone());
                 *due = begun + begun.elapsed() * rest;
                 queries_sent.fetch_add(1, Ordering::Relaxed);
             }

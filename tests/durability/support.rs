@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use quarry_rpc::{Client, ClientError};
+use quarry_rpc::results::GeneratedBlocks;
+use quarry_rpc::{Client, ClientError, requests};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_support::harness::{self, FREE_PORTS, output_of, poll, stdout_of, text_of};
@@ -253,7 +254,7 @@ impl DerefMut for Quarry {
 
 /// Returns the node's tip.
 pub fn tip(client: &Client) -> Tip {
-    let info = client.call("getblockchaininfo", json!([])).expect("the RPC call succeeds");
+    let info = client.call_by_name("getblockchaininfo", json!([])).expect("the RPC call succeeds");
     Tip {
         height: info["blocks"].as_u64().expect("a height"),
         hash: info["bestblockhash"].as_str().expect("a hash").to_owned(),
@@ -262,14 +263,14 @@ pub fn tip(client: &Client) -> Tip {
 
 /// Returns the hash of the active chain's block at `height`, if there is one.
 pub fn hash_at(client: &Client, height: u64) -> Option<String> {
-    let response = client.call("getblockhash", json!([height])).ok()?;
+    let response = client.call_by_name("getblockhash", json!([height])).ok()?;
     response.as_str().map(str::to_owned)
 }
 
 /// Mines a block to `address`. The returned hash is the node's acknowledgement of the block.
 pub fn mine(client: &Client, address: &str) -> Result<String, ClientError> {
-    let hashes: Vec<String> = client.get("generatetoaddress", json!([1, address]))?;
-    Ok(hashes.into_iter().next().expect("one block was requested"))
+    let GeneratedBlocks(hashes) = client.get(&requests::generatetoaddress(1, address))?;
+    Ok(hashes.first().expect("one block was requested").to_string())
 }
 
 /// Polls `seen` every 20 µs, so that the caller can act right after an event. Returns false if

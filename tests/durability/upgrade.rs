@@ -24,7 +24,7 @@ fn state(datadir: &DataDir) -> Result<Vec<Value>, String> {
         ("getbalances", json!([])),
         ("listtransactions", json!(["*", 2 * BLOCKS])),
     ];
-    let results = calls.into_iter().map(|(method, params)| client.call(method, params));
+    let results = calls.into_iter().map(|(method, params)| client.call_by_name(method, params));
     results.collect::<Result<_, _>>().map_err(|error| error.to_string())
 }
 
@@ -34,7 +34,7 @@ fn old_datadir() -> (DataDir, Vec<Value>) {
     datadir.ok(&["mine", "2"]);
     let mut node = datadir.up(&[]);
     let client = node.client();
-    let call = |method, params| client.call(method, params).expect(method);
+    let call = |method, params| client.call_by_name(method, params).expect(method);
     call("getbalance", json!([]));
     call("invalidateblock", json!([call("getbestblockhash", json!([]))]));
     call("generatetoaddress", json!([BLOCKS, call("getnewaddress", json!([]))]));

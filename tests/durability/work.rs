@@ -4,7 +4,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
-use quarry_rpc::{Client, ClientError};
+use quarry_rpc::results::NewAddress;
+use quarry_rpc::{Client, ClientError, requests};
 use serde_json::json;
 
 use crate::support::{DataDir, EXTERNAL_ADDRESS, Tip, mine, tip};
@@ -154,8 +155,8 @@ impl Worker {
         let mut payments = false;
         loop {
             // Continue if `getnewaddress` fails, because only blocks exercise the database.
-            let address = match self.client.get::<String>("getnewaddress", json!([])) {
-                Ok(address) => {
+            let address = match self.client.get(&requests::getnewaddress()) {
+                Ok(NewAddress(address)) => {
                     lock(&self.progress).addresses.push(address.clone());
                     address
                 }
@@ -166,7 +167,7 @@ impl Worker {
                 // Add a few kilobytes of transactions to the next block. The mempool is not
                 // durable, so only the block acknowledges them.
                 for _ in 0..4 {
-                    let paid = self.client.call("sendtoaddress", json!([address, "0.5"]));
+                    let paid = self.client.call_by_name("sendtoaddress", json!([address, "0.5"]));
                     match paid {
                         Err(ClientError::Rpc(_)) => break,
                         other => other?,
@@ -197,20 +198,20 @@ impl Worker {
         }
         // Keep polling until the node is killed.
         loop {
-            self.client.call("uptime", json!([]))?;
+            self.client.call_by_name("uptime", json!([]))?;
         }
     }
 
     fn invalidate(&self, block: &Tip, to: &Tip) -> Result<(), ClientError> {
         self.request(Some(to.clone()), |client| {
-            let response = client.call("invalidateblock", json!([block.hash]));
+            let response = client.call_by_name("invalidateblock", json!([block.hash]));
             response.map(|_| None)
         })
     }
 
     fn reconsider(&self, block: &Tip, to: &Tip) -> Result<(), ClientError> {
         self.request(Some(to.clone()), |client| {
-            let response = client.call("reconsiderblock", json!([block.hash]));
+            let response = client.call_by_name("reconsiderblock", json!([block.hash]));
             response.map(|_| None)
         })
     }

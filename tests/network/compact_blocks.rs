@@ -119,7 +119,7 @@ async fn short_id_collision_ends_in_the_right_block_and_balance() {
     let directory = datadir.path().join("regtest");
     process.wait_until_up(&directory).expect("the node starts");
     let client = Client::find(&directory).expect("the node runs");
-    let call = |method: &str, params: Value| client.call(method, params).expect(method);
+    let call = |method: &str, params: Value| client.call_by_name(method, params).expect(method);
     until("the node syncs", || call("getblockcount", json!([])) == 101).await;
 
     let address = call("getnewaddress", json!([]));

@@ -48,7 +48,7 @@ struct State {
 
 impl WalletNode {
     fn call(&self, method: &str, params: Value) -> Value {
-        let response = self.client.call(method, params);
+        let response = self.client.call_by_name(method, params);
         response.unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
@@ -172,7 +172,7 @@ fn mempool_and_wallet_follow_deep_reorgs() {
             assert_eq!(found["blockhash"], json!(b[0]), "{txid}");
         }
         if let Some(txid) = &of_branch {
-            let found = wallet_node.client.call("getrawtransaction", json!([txid]));
+            let found = wallet_node.client.call_by_name("getrawtransaction", json!([txid]));
             assert!(found.is_err(), "{txid} spends a coin that is not there");
         }
         wallet_node.call("reconsiderblock", json!([a[0]]));

@@ -4,7 +4,6 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, Error};
-use quarry_rpc::openrpc;
 
 /// The name of the subcommand `network heal`. If a user omits `network`, clap would take it for a
 /// prefix of `health`.
@@ -71,7 +70,7 @@ pub(super) fn improve(mut error: Error, command: &Command) -> Error {
         "start" => Some("up".to_owned()),
         // The tip below puts quotes around the whole text, which gives 'down', and then 'up'.
         "restart" => Some("down', and then 'up".to_owned()),
-        word if is_rpc_method(word) => Some(format!("rpc {word}")),
+        word if quarry_rpc::is_method(word) => Some(format!("rpc {word}")),
         _ => None,
     };
     if let Some(line) = intended {
@@ -88,9 +87,4 @@ fn is_visible_subcommand(command: &Command, name: &str) -> bool {
         .get_subcommands()
         .filter(|subcommand| !subcommand.is_hide_set())
         .any(|subcommand| subcommand.get_name() == name || is_visible_subcommand(subcommand, name))
-}
-
-fn is_rpc_method(word: &str) -> bool {
-    let document = openrpc();
-    document["methods"].as_array().into_iter().flatten().any(|method| method["name"] == word)
 }

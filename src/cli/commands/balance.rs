@@ -6,7 +6,8 @@
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::Amount;
-use quarry_rpc::results::{GetAddressBalance, GetWalletBalance};
+use quarry_rpc::requests;
+use quarry_rpc::results::GetWalletBalance;
 use quarry_wallet::{Wallet, coinbase_confirmations};
 use serde_json::json;
 
@@ -34,8 +35,8 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     let is_partial = download::lag(&chain).is_some();
     let funds = match foreign_address {
         Some(address) => {
-            let params = json!([address.to_string()]);
-            wallet.query::<GetAddressBalance>("getaddressbalance", params)?.into()
+            let request = requests::getaddressbalance(&address.to_string());
+            GetWalletBalance::from(wallet.query(&request)?)
         }
         None => wallet.balance(address)?,
     };

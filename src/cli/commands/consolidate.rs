@@ -2,6 +2,7 @@
 
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::count;
+use quarry_rpc::requests::{self, Request};
 use quarry_rpc::results::MergeOutputs;
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ use crate::cli::interrupts::Interrupts;
 use crate::cli::term::output::coins;
 use crate::cli::term::progress;
 use crate::cli::wallet_access;
-use crate::cli::wallet_client::{WalletClient, per_byte};
+use crate::cli::wallet_client::WalletClient;
 
 /// The totals of the merging transactions that have been sent so far.
 #[derive(Default)]
@@ -78,12 +79,10 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
 
     let subsidy = context.spec.subsidy;
     let up_to = args.up_to.or(subsidy.checked_add(subsidy)).unwrap_or(Amount::MAX);
-    // `mergeoutputs` takes a source and a destination, where "*" stands for the whole wallet.
-    let scope = address.map_or("*".to_owned(), |address| address.to_string());
-    let params = json!([scope, scope, coins(up_to), per_byte(args.fee_rate)]);
+    let request = requests::mergeoutputs(address, up_to, args.fee_rate);
     let interrupts = Interrupts::install()?;
     let mut merged = Merged::default();
-    let result = merge(&mut wallet, &interrupts, &params, args, &mut merged);
+    let result = merge(&mut wallet, &interrupts, &request, args, &mut merged);
 
     let out = context.out;
     let mut block = None;
@@ -113,15 +112,13 @@ pub(super) fn run(context: &Context, args: &ConsolidateArgs) -> CliResult {
 fn merge(
     wallet: &mut WalletClient<'_>,
     interrupts: &Interrupts,
-    params: &Value,
+    request: &Request<MergeOutputs>,
     args: &ConsolidateArgs,
     merged: &mut Merged,
 ) -> CliResult {
     let progress = progress::count("outputs merged");
     for _ in 0..args.max_transactions.get() {
-        let sent = wallet
-            .send::<MergeOutputs>(interrupts, "mergeoutputs", params)?
-            .map_err(|error| wallet.failure(error))?;
+        let sent = wallet.send(interrupts, request)?.map_err(|error| wallet.failure(error))?;
         merged.inputs += sent.inputs;
         merged.txids.extend(sent.txid);
         merged.fee = merged.fee.checked_add(sent.fee.0).unwrap_or(Amount::MAX);

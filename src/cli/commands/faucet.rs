@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use quarry_core::primitives::Txid;
 use quarry_core::util::input::{self, escape_controls, truncate};
+use quarry_rpc::requests;
+use quarry_rpc::results::Faucet;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -20,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum length of a faucet's message in an error.
 const MAX_MESSAGE: usize = 400;
 
-/// The faucet's response.
+/// A faucet's payment, in the form in which an explorer reports it.
 #[derive(Deserialize)]
 struct Paid {
     txid: Txid,
@@ -31,8 +33,8 @@ struct Paid {
 /// Requests a payment, and prints its transaction.
 pub(super) fn run(context: &Context, args: &FaucetArgs) -> CliResult {
     let address = input::address(&args.address);
-    let response = progress::during("Waiting for the faucet", || request(context, args, &address))?;
-    let Paid { txid, height } = Paid::deserialize(&response).or_fail_to("read the response")?;
+    let (Paid { txid, height }, response) =
+        progress::during("Waiting for the faucet", || request(context, args, &address))?;
 
     let amount = args.amount;
     let confirmed =
@@ -43,25 +45,34 @@ pub(super) fn run(context: &Context, args: &FaucetArgs) -> CliResult {
     )
 }
 
-/// Sends the request to the faucet at `--url`, or else to that of the running node.
-fn request(context: &Context, args: &FaucetArgs, address: &str) -> CliResult<Value> {
-    let amount = coins(args.amount);
-    let order = json!({ "address": address, "amount": amount });
+/// Sends the request to the faucet at `--url`, or else to that of the running node. Returns the
+/// payment, and the response as the faucet has sent it.
+fn request(context: &Context, args: &FaucetArgs, address: &str) -> CliResult<(Paid, Value)> {
+    let order = json!({ "address": address, "amount": coins(args.amount) });
     if let Some(url) = &args.url {
-        return post(url, &order);
+        return read_payment(post(url, &order)?);
     }
     if context.spec.is_regtest() {
         let client = running_node(context)?;
-        let address = context.address("ADDRESS", address)?.to_string();
-        return client.call("faucet", json!([address, amount])).map_err(rpc_failure);
+        let request = requests::faucet(context.address("ADDRESS", address)?, args.amount);
+        let response = client.get(&request.as_json()).map_err(rpc_failure)?;
+        let Faucet { txid, height, .. } = client.parse(&request, &response).or_fail()?;
+        return Ok((Paid { txid, height: Some(height) }, response));
     }
     let advice = "; name a faucet with --url, or add --chain regtest";
     let Some(explorer) = find_node(context, advice)?.node().explorer else {
         return Err(CliError::failure("the node has no explorer"));
     };
-    post(&explorer.to_string(), &order).map_err(|error| {
+    let response = post(&explorer.to_string(), &order).map_err(|error| {
         error.map_message(|text| format!("{text}\nfor another node's faucet, add --url"))
-    })
+    })?;
+    read_payment(response)
+}
+
+/// Reads the response of an explorer's faucet.
+fn read_payment(response: Value) -> CliResult<(Paid, Value)> {
+    let paid = Paid::deserialize(&response).or_fail_to("read the response")?;
+    Ok((paid, response))
 }
 
 /// Returns the URL of `POST /api/faucet`. `url` may be that of an explorer, of its API, or of its

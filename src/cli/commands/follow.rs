@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use quarry_core::primitives::unix_now;
 use quarry_rpc::results::{ListPaymentChanges, PaymentEntry};
-use quarry_rpc::{Client, ClientError, code};
+use quarry_rpc::{Client, ClientError, code, requests};
 use serde_json::json;
 
 use super::history;
@@ -24,7 +24,7 @@ use crate::cli::wallet_client::{WalletClient, failure};
 
 /// The duration of one long poll. Between polls, the command checks whether its standard output has
 /// been closed.
-const POLL_SECONDS: u64 = 5;
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the calls to a running node may fail. With less, a slow shutdown or the restore of a
 /// snapshot would end the command. With more, a program would learn later that it gets no changes.
@@ -164,8 +164,8 @@ fn poll<'a>(
         Some(wallet) => wallet,
         None => WalletClient::of_node(context, Client::find(context.network().path())?),
     };
-    let changes =
-        wallet.call("listpaymentchanges", json!([cursor, args.confirmations, POLL_SECONDS]))?;
+    let request = requests::listpaymentchanges(cursor, args.confirmations, POLL_TIMEOUT);
+    let changes = wallet.call(&request)?;
     Ok((wallet, changes))
 }
 

@@ -3,12 +3,13 @@
 use quarry_core::primitives::{Amount, unix_now};
 use quarry_core::util::format::{count, duration};
 use quarry_core::util::input::{quoted, trim};
+use quarry_rpc::requests;
 use quarry_rpc::results::{Direction, ListPayments, PaymentEntry, PaymentState, RewardTotals};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::download;
 use crate::cli::context::Context;
-use crate::cli::error::{CliResult, Context as _};
+use crate::cli::error::CliResult;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::WalletClient;
 
@@ -25,13 +26,14 @@ pub(super) fn print(
 ) -> CliResult {
     let chain = wallet.chain()?;
     let is_partial = download::lag(&chain).is_some();
-    let mut result: Value = wallet.query("listpayments", json!([limit]))?;
+    let request = requests::listpayments(limit);
     if context.out.is_json() {
+        let mut result = wallet.query(&request.as_json())?;
         result["partial"] = json!(is_partial);
         return context.out.json(&result);
     }
 
-    let ListPayments { payments, omitted, rewards } = serde_json::from_value(result).or_fail()?;
+    let ListPayments { payments, omitted, rewards } = wallet.query(&request)?;
     let mut lines = Vec::new();
     if omitted > 0 {
         let all = omitted + payments.len();

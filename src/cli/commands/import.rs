@@ -13,7 +13,8 @@ use quarry_chain::PreparedBlock;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Block, BlockHash, Encode};
 use quarry_node::{BlockFileReader, PendingBlock, Submitted, XorKey, xor_key_beside};
-use quarry_rpc::Client;
+use quarry_rpc::results::SubmitBlock;
+use quarry_rpc::{Client, requests};
 use serde_json::json;
 
 use crate::cli::args::ImportArgs;
@@ -291,9 +292,8 @@ impl<'a> Import<'a> {
 
 /// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
-    // With "batch", the node does not sync its database after each block.
-    let response: Option<String> =
-        client.get("submitblock", json!([hex::encode(block.to_bytes()), "batch"])).or_fail()?;
+    let request = requests::submitblock_batch(&hex::encode(block.to_bytes()));
+    let response = client.get(&request).or_fail()?.map(|SubmitBlock(reason)| reason);
     match response.as_deref() {
         None | Some("inconclusive") => Ok(Submitted::New),
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{BlockHash, PubkeyHash};
 use quarry_miner::{GuestDoesNotMine, GuestMining};
-use quarry_rpc::results::GetMiningStatus;
+use quarry_rpc::requests;
+use quarry_rpc::results::GeneratedBlocks;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
@@ -47,8 +48,8 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
     let result = match backend {
         Backend::Online(client) => {
             let mine = |count, following_blocks| {
-                let params = json!([count, address, null, following_blocks]);
-                client.get("generatetoaddress", params).map_err(rpc_failure)
+                let request = requests::generatetoaddress_batch(count, &address, following_blocks);
+                client.get(&request).map(|GeneratedBlocks(hashes)| hashes).map_err(rpc_failure)
             };
             in_batches(context, args.count.get(), mine, &mut hashes)
         }
@@ -75,10 +76,7 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
 /// that the blocks will be slow.
 fn check_guest_limit(context: &Context, backend: &Backend) -> CliResult {
     let limit = match backend {
-        Backend::Online(client) => {
-            let status: GetMiningStatus = client.get("getminingstatus", json!([])).or_fail()?;
-            status.guest
-        }
+        Backend::Online(client) => client.get(&requests::getminingstatus()).or_fail()?.guest,
         Backend::Offline(_) => guest::is_guest(context)?.then_some(GuestMining::Off),
     };
     match limit {

@@ -1,12 +1,16 @@
 //! The `peers` command: lists, adds, disconnects and bans the peers of the running node, through
 //! Bitcoin Core's RPC methods.
 
+use std::time::Duration;
+
 use itertools::Itertools;
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_rpc::Client;
-use quarry_rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
-use serde_json::{Value, json};
+use quarry_rpc::requests::{self, AddNodeCommand, Request};
+use quarry_rpc::results::{ConnectionType, PeerEntry};
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use crate::cli::args::PeersCommand;
 use crate::cli::backend::running_node;
@@ -21,29 +25,29 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
     let Some(command) = command else {
         return list(context, &client);
     };
-    let addnode = |address: &str, action: &str| call(&client, "addnode", json!([address, action]));
+    let addnode = |address: &str, action| call(&client, &requests::addnode(address, action));
     let message = match command {
         PeersCommand::Add { address } => {
-            addnode(address, "add")?;
+            addnode(address, AddNodeCommand::Add)?;
             format!("added {address} as a manual peer")
         }
         PeersCommand::Remove { address } => {
-            addnode(address, "remove")?;
+            addnode(address, AddNodeCommand::Remove)?;
             format!("removed manual peer {address}")
         }
         PeersCommand::Try { address } => {
-            addnode(address, "onetry")?;
+            addnode(address, AddNodeCommand::OneTry)?;
             format!("dialling {address}")
         }
         PeersCommand::Disconnect { peer } => {
             let peer = id_of(context, &client, peer)?;
-            call(&client, "disconnectnode", json!([peer]))?;
+            call(&client, &requests::disconnectnode(&peer))?;
             format!("disconnected from {peer}")
         }
         PeersCommand::Ban { target, hours } => {
             let target = id_of(context, &client, target)?;
-            let seconds = hours.get().saturating_mul(SECONDS_PER_HOUR);
-            call(&client, "setban", json!([target, "add", seconds]))?;
+            let duration = Duration::from_secs(hours.get().saturating_mul(SECONDS_PER_HOUR));
+            call(&client, &requests::setban_add(&target, duration))?;
             format!("{target} is banned for {hours} h")
         }
         PeersCommand::Unban { target } => {
@@ -53,11 +57,11 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
                     context.command("peers list-banned")
                 )));
             }
-            call(&client, "setban", json!([target, "remove"]))?;
+            call(&client, &requests::setban_remove(target))?;
             format!("{target} is no longer banned")
         }
         PeersCommand::ClearBanned => {
-            call(&client, "clearbanned", json!([]))?;
+            call(&client, &requests::clearbanned())?;
             "all bans removed".to_owned()
         }
         PeersCommand::ListAdded => return list_added(context, &client),
@@ -68,8 +72,8 @@ pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResul
 
 /// Calls an RPC method. Strips the "Error: " prefix that some of Bitcoin Core's messages have,
 /// because the CLI adds its own.
-fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
-    client.call(method, params).or_fail().map_err(|error| {
+fn call<T: DeserializeOwned>(client: &Client, request: &Request<T>) -> CliResult<T> {
+    client.get(request).or_fail().map_err(|error| {
         error.map_message(|text| match text.strip_prefix("Error: ") {
             Some(bare) => bare.to_owned(),
             None => text,
@@ -80,8 +84,7 @@ fn call(client: &Client, method: &str, params: Value) -> CliResult<Value> {
 /// Resolves a peer number or a shortened ID to the ID of that connected peer. Any other text is
 /// returned unchanged.
 fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
-    let peers = call(client, "getpeerinfo", json!([]))?;
-    let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
+    let peers = call(client, &requests::getpeerinfo())?;
     // The table shows a peer ID as an ellipsis and its last characters. The user may type those
     // with "…", with dots, or bare.
     let short_id = format!("…{}", peer.trim_start_matches(['…', '.']));
@@ -101,11 +104,11 @@ fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
 }
 
 fn list(context: &Context, client: &Client) -> CliResult {
-    let peers = call(client, "getpeerinfo", json!([]))?;
+    let request = requests::getpeerinfo();
     if context.out.is_json() {
-        return context.out.json(&peers);
+        return context.out.json(&call(client, &request.as_json())?);
     }
-    let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
+    let peers = call(client, &request)?;
     if peers.is_empty() {
         return context.out.line("no peers");
     }
@@ -145,11 +148,11 @@ fn row(peer: &PeerEntry, now: u64) -> String {
 }
 
 fn list_added(context: &Context, client: &Client) -> CliResult {
-    let added = call(client, "getaddednodeinfo", json!([]))?;
+    let request = requests::getaddednodeinfo();
     if context.out.is_json() {
-        return context.out.json(&added);
+        return context.out.json(&call(client, &request.as_json())?);
     }
-    let added: Vec<AddedNodeEntry> = client.parse("getaddednodeinfo", &added).or_fail()?;
+    let added = call(client, &request)?;
     if added.is_empty() {
         return context.out.line("no manual peers");
     }
@@ -162,11 +165,11 @@ fn list_added(context: &Context, client: &Client) -> CliResult {
 }
 
 fn list_banned(context: &Context, client: &Client) -> CliResult {
-    let bans = call(client, "listbanned", json!([]))?;
+    let request = requests::listbanned();
     if context.out.is_json() {
-        return context.out.json(&bans);
+        return context.out.json(&call(client, &request.as_json())?);
     }
-    let bans: Vec<BanEntry> = client.parse("listbanned", &bans).or_fail()?;
+    let bans = call(client, &request)?;
     if bans.is_empty() {
         return context.out.line("no bans");
     }

@@ -1,7 +1,7 @@
 //! The `reorg` command, which calls the RPC method of the same name on regtest.
 
+use quarry_rpc::requests::{self, ReorgParams};
 use quarry_rpc::results::Reorg;
-use serde_json::json;
 
 use crate::cli::args::ReorgArgs;
 use crate::cli::backend::{rpc_failure, running_node};
@@ -18,18 +18,18 @@ pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
         )));
     }
     let client = running_node(context)?;
-    let params = json!({
-        "depth": args.depth,
-        "drop": args.drop,
-        "double_spend": args.double_spend,
-        "unconfirm": args.unconfirm,
+    let request = requests::reorg(ReorgParams {
+        depth: args.depth,
+        drop: &args.drop,
+        double_spend: &args.double_spend,
+        unconfirm: &args.unconfirm,
     });
-    let response = progress::during("Reorganising the chain", || client.call("reorg", params))
+    let response = progress::during("Reorganising the chain", || client.get(&request.as_json()))
         .map_err(rpc_failure)?;
     if context.out.is_json() {
         return context.out.json(&response);
     }
-    let reorg = client.parse("reorg", &response).or_fail()?;
+    let reorg = client.parse(&request, &response).or_fail()?;
     context.out.line(describe_reorg(args, reorg))
 }
 

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use quarry_core::util::input::decode_text;
 use quarry_core::util::units::format_duration;
-use quarry_rpc::{Client, ClientError, RpcError, code, named_params, positional_params};
-use serde_json::{Value, json};
+use quarry_rpc::{Client, ClientError, RpcError, code, named_params, positional_params, requests};
+use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::stop;
@@ -50,11 +50,12 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
 
     // For `stop`, the process that holds the database lock must be known before the call.
     let holder = context.network().lock_holder_pid();
-    let result = progress::during("Waiting for the response", || client.call(&args.method, params))
-        .map_err(|error| match error {
-            ClientError::Rpc(error) => CliError::Node(format_like_bitcoin_cli(&error)),
-            other => CliError::failure(other),
-        })?;
+    let result =
+        progress::during("Waiting for the response", || client.call_by_name(&args.method, params))
+            .map_err(|error| match error {
+                ClientError::Rpc(error) => CliError::Node(format_like_bitcoin_cli(&error)),
+                other => CliError::failure(other),
+            })?;
     if args.method == "stop" && is_local {
         stop::wait_for_exit(context, client.node().pid, holder)?;
     }
@@ -89,7 +90,7 @@ fn wait_for_node(
 ) -> CliResult<Client> {
     let connect = || match remote {
         Some(client) => client
-            .call_within("uptime", json!([]), timeout.max(POLL_INTERVAL))
+            .get_within(&requests::uptime(), timeout.max(POLL_INTERVAL))
             .map(|_| client.clone()),
         // The node may turn out to be an ephemeral one.
         None => {

@@ -4,6 +4,8 @@
 use quarry_core::primitives::unix_now;
 use quarry_core::util::format;
 use quarry_rpc::Client;
+use quarry_rpc::requests::{self, RestoreSnapshotParams};
+use quarry_rpc::results::{SnapshotEntry, SnapshotReport};
 use quarry_wallet::snapshot::Snapshot;
 use serde_json::json;
 
@@ -37,20 +39,21 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     }
 }
 
-fn show(context: &Context, verb: &str, snapshot: &Snapshot) -> CliResult {
-    for warning in &snapshot.warnings {
+fn show(context: &Context, verb: &str, report: &SnapshotReport) -> CliResult {
+    for warning in &report.warnings {
         context.out.note(format!("warning: {warning}"));
     }
-    let Snapshot { name, height, hash, .. } = snapshot;
-    context.out.show(|| json!(snapshot), || format!("{verb} '{name}': height {height}, tip {hash}"))
+    let SnapshotEntry { name, height, hash, .. } = &report.snapshot;
+    context.out.show(|| json!(report), || format!("{verb} '{name}': height {height}, tip {hash}"))
 }
 
-fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
+fn save(context: &Context, name: &str) -> CliResult<SnapshotReport> {
     let backend = Backend::find(context, IfMissing::Fail)?;
     let saved = progress::during("Saving", || match &backend {
-        Backend::Online(client) => client.get("savesnapshot", json!([name])).map_err(rpc_failure),
+        Backend::Online(client) => client.get(&requests::savesnapshot(name)).map_err(rpc_failure),
         Backend::Offline(chain) => {
-            context.network().snapshots().save(name, chain.reader(), chain.mock_time()).or_fail()
+            let saved = context.network().snapshots().save(name, chain.reader(), chain.mock_time());
+            saved.map(SnapshotReport::from).or_fail()
         }
     })?;
     backend.close()?;
@@ -59,7 +62,12 @@ fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
 
 /// Restores the snapshot `name`. With `clock`, its mock time is restored too. With `forget_ids`,
 /// the wallets forget the idempotency keys (`send --id`) of the payments that it lacks.
-fn restore(context: &Context, name: &str, clock: bool, forget_ids: bool) -> CliResult<Snapshot> {
+fn restore(
+    context: &Context,
+    name: &str,
+    clock: bool,
+    forget_ids: bool,
+) -> CliResult<SnapshotReport> {
     let client = match Client::find(context.network().path()) {
         Ok(client) => client,
         Err(error) if error.is_offline() => {
@@ -67,11 +75,11 @@ fn restore(context: &Context, name: &str, clock: bool, forget_ids: bool) -> CliR
         }
         Err(error) => return Err(CliError::failure(error)),
     };
-    let params = json!({ "name": name, "clock": clock, "forget_ids": forget_ids });
-    let restored = client.get("restoresnapshot", params).map_err(rpc_failure)?;
+    let request = requests::restoresnapshot(RestoreSnapshotParams { name, clock, forget_ids });
+    let restored = client.get(&request).map_err(rpc_failure)?;
     // This call waits until the node has restarted.
     client
-        .call("uptime", json!([]))
+        .get(&requests::uptime())
         .or_fail_to("reach the node after the restore (its log has the reason)")?;
     Ok(restored)
 }
@@ -81,7 +89,7 @@ fn restore_offline(
     name: &str,
     clock: bool,
     forget_ids: bool,
-) -> CliResult<Snapshot> {
+) -> CliResult<SnapshotReport> {
     ownership::check(&context.selected)?;
     let network = context.network();
     if clock {
@@ -96,7 +104,7 @@ fn restore_offline(
     }
     let mut restored = network.restore_snapshot(name, &context.spec, forget_ids).or_fail()?;
     restored.compare_clock(NO_MOCK_TIME);
-    Ok(restored)
+    Ok(restored.into())
 }
 
 fn table(context: &Context, list: &[Snapshot]) -> String {

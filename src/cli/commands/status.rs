@@ -9,11 +9,8 @@ use quarry_core::util::format;
 use quarry_miner::{AutoMining, GuestMining};
 use quarry_network::{Condition, SyncProgress};
 use quarry_node::{Endpoints, OfflineChain};
-use quarry_rpc::Client;
-use quarry_rpc::results::{
-    GetAddressBalance, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus,
-    GetNetworkInfo, GetNodeInfo,
-};
+use quarry_rpc::results::{GetMiningInfo, GetMiningStatus};
+use quarry_rpc::{Client, requests};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -118,37 +115,45 @@ fn offline_status(chain: &OfflineChain) -> Status {
 }
 
 /// Returns the balance of the mining address, or `None` if it is expensive to compute or a query
-/// fails. `query` calls the named RPC method with that address.
-fn mining_balance(height: u32, query: impl Fn(&str) -> Option<Value>) -> Option<Amount> {
-    if height > MAX_SCANNED_HEIGHT && query("getaddressinfo")?["ismine"] != true {
+/// fails.
+fn mining_balance(client: &Client, address: &str, height: u32) -> Option<Amount> {
+    let default_wallet = client.clone().for_wallet("");
+    let is_mine = || {
+        let info = default_wallet.get_within(&requests::getaddressinfo(address), BALANCE_TIMEOUT);
+        info.is_ok_and(|info| info.ismine)
+    };
+    if !is_balance_cheap(height, is_mine) {
         return None;
     }
-    let funds: GetAddressBalance = serde_json::from_value(query("getaddressbalance")?).ok()?;
-    Some(funds.balance.0)
+    let funds = default_wallet.get_within(&requests::getaddressbalance(address), BALANCE_TIMEOUT);
+    Some(funds.ok()?.balance.0)
+}
+
+/// Whether the node can quickly compute the balance of an address. `is_mine` asks whether the
+/// address is the wallet's, and is called only on a long chain.
+fn is_balance_cheap(height: u32, is_mine: impl FnOnce() -> bool) -> bool {
+    height <= MAX_SCANNED_HEIGHT || is_mine()
 }
 
 fn block_header(client: &Client, hash: BlockHash) -> CliResult<BlockHeader> {
-    let verbose = false;
-    let text: String = client.get("getblockheader", json!([hash, verbose])).or_fail()?;
+    let text = client.get(&requests::getblockheader_hex(hash)).or_fail()?;
     let bytes = hex::decode(text).or_fail_to("decode the getblockheader response")?;
     BlockHeader::from_bytes(&bytes).or_fail_to("decode the getblockheader response")
 }
 
 fn online_status(client: &Client) -> CliResult<Status> {
-    let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([])).or_fail()?;
+    let chain = client.get(&requests::getblockchaininfo()).or_fail()?;
     let height = chain.blocks;
     let tip = chain.bestblockhash;
     let header = block_header(client, tip)?;
-    let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([])).or_fail()?;
-    let network: GetNetworkInfo = client.get("getnetworkinfo", json!([])).or_fail()?;
-    let mining = client.call("getmininginfo", json!([])).or_fail()?;
-    let GetMiningInfo { miner, .. } = client.parse("getmininginfo", &mining).or_fail()?;
-    let info: GetNodeInfo = client.get("getnodeinfo", json!([])).or_fail()?;
-    let mining_balance = mining_balance(height, |method| {
-        let params = json!([miner.address.as_ref()?]);
-        let default_wallet = client.clone().for_wallet("");
-        default_wallet.call_within(method, params, BALANCE_TIMEOUT).ok()
-    });
+    let mempool = client.get(&requests::getmempoolinfo()).or_fail()?;
+    let network = client.get(&requests::getnetworkinfo()).or_fail()?;
+    let mining_request = requests::getmininginfo();
+    let mining = client.get(&mining_request.as_json()).or_fail()?;
+    let GetMiningInfo { miner, .. } = client.parse(&mining_request, &mining).or_fail()?;
+    let info = client.get(&requests::getnodeinfo()).or_fail()?;
+    let mining_balance =
+        miner.address.as_deref().and_then(|address| mining_balance(client, address, height));
 
     let node = client.node();
     Ok(Status {
@@ -156,7 +161,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
             pid: node.pid,
             rpc: node.rpc,
             explorer: node.explorer,
-            uptime: client.get("uptime", json!([])).or_fail()?,
+            uptime: client.get(&requests::uptime()).or_fail()?.0,
             peers: network.connections,
             why_no_peers: network.why_no_peers,
             invitation: network.invitation,
@@ -315,12 +320,7 @@ mod tests {
         for (height, is_mine, expected) in
             [(9, false, true), (300_000, true, true), (300_000, false, false)]
         {
-            let is_read = std::cell::Cell::new(false);
-            mining_balance(height, |method| {
-                is_read.set(method == "getaddressbalance");
-                Some(json!({ "ismine": is_mine }))
-            });
-            assert_eq!(is_read.get(), expected, "{height}, {is_mine}");
+            assert_eq!(is_balance_cheap(height, || is_mine), expected, "{height}, {is_mine}");
         }
     }
 }

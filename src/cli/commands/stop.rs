@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::process::is_running;
-use quarry_rpc::NodeFile;
+use quarry_rpc::{NodeFile, requests};
 use serde_json::json;
 
 use crate::cli::backend::find_node;
@@ -55,7 +55,7 @@ fn stop_node(context: &Context) -> CliResult<u32> {
     let client = find_node(context, "")?;
     let pid = client.node().pid;
     let holder = context.network().lock_holder_pid();
-    client.call("stop", json!([])).or_fail()?;
+    client.get(&requests::stop()).or_fail()?;
     wait_for_exit(context, pid, holder)?;
     Ok(pid)
 }

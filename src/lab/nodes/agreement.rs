@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use quarry_core::primitives::{BlockHash, Txid};
-use quarry_rpc::results::GetBlockchainInfo;
+use quarry_core::primitives::Txid;
+use quarry_rpc::requests;
+use quarry_rpc::results::GetBlockHash;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::agreement::{AGREED, NodeView, Wait};
 use quarry_sim::model::condition::in_full;
-use serde_json::json;
 
 use super::client::NodeClient;
 use super::diagnosis;
@@ -84,13 +84,12 @@ fn sides(reconciler: &Reconciler) -> Result<Vec<Vec<NodeView<Txid>>>, String> {
 /// Reads a node's tip and mempool. Fails if the tip changes meanwhile.
 fn view(client: &NodeClient) -> Result<NodeView<Txid>, LabError> {
     let node = client.number;
-    let chain: GetBlockchainInfo =
-        client.get_within("getblockchaininfo", json!([]), CALL_TIMEOUT)?;
-    let mempool = client.get_within("getrawmempool", json!([]), CALL_TIMEOUT)?;
+    let chain = client.get_within(&requests::getblockchaininfo(), CALL_TIMEOUT)?;
+    let mempool = client.get_within(&requests::getrawmempool(), CALL_TIMEOUT)?;
     // A block in between could take a payment out of the mempool before any other node has it.
-    let tip: BlockHash = client.get_within("getbestblockhash", json!([]), CALL_TIMEOUT)?;
+    let GetBlockHash(tip) = client.get_within(&requests::getbestblockhash(), CALL_TIMEOUT)?;
     if tip != chain.bestblockhash {
         return Err(LabError::invalid(format!("the tip of node {node} is still changing")));
     }
-    Ok(NodeView { node, height: chain.blocks, tip, mempool })
+    Ok(NodeView { node, height: chain.blocks, tip, mempool: mempool.into_iter().collect() })
 }

@@ -4,10 +4,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use quarry_core::primitives::{Block, BlockHash, Decode, Transaction, Txid};
-use quarry_rpc::results::GetBlockchainInfo;
+use quarry_rpc::requests;
 use quarry_sim::error::LabError;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::client::NodeClient;
 
@@ -47,7 +46,7 @@ impl ChainReader {
 
     /// Returns the tip and its height.
     pub(crate) fn tip(&self) -> Result<(BlockHash, u32), LabError> {
-        let chain: GetBlockchainInfo = self.client.get("getblockchaininfo", json!([]))?;
+        let chain = self.client.get(&requests::getblockchaininfo())?;
         Ok((chain.bestblockhash, chain.blocks))
     }
 
@@ -56,10 +55,11 @@ impl ChainReader {
     }
 
     pub(crate) fn mempool(&self) -> Result<HashSet<Txid>, LabError> {
-        self.client.get("getrawmempool", json!([]))
+        let txids = self.client.get(&requests::getrawmempool())?;
+        Ok(txids.into_iter().collect())
     }
 
     pub(crate) fn transaction(&self, txid: Txid) -> Result<SignedTransaction, LabError> {
-        SignedTransaction::new(self.client.get("getrawtransaction", json!([txid]))?)
+        SignedTransaction::new(self.client.get(&requests::getrawtransaction_hex(txid))?)
     }
 }

@@ -22,7 +22,6 @@ use quarry_sim::model::log::Log;
 use quarry_sim::model::payments::History;
 use quarry_sim::model::status::Status;
 use quarry_sim::model::topology::Topology;
-use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::attach::attachment::Attachment;
@@ -218,7 +217,7 @@ impl Controller {
         for block in Mining::new(&self.reconciler).mine(&miner, 1)?.blocks {
             let data = miner.raw_block(block)?;
             for client in self.cluster().clients() {
-                client.call("submitblock", json!([data]))?;
+                client.submit_block(&data)?;
             }
         }
         Ok(())

@@ -4,13 +4,16 @@
 //! the nodes. Otherwise each node may connect only to its neighbours in the desired topology.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
+use quarry_rpc::requests::{self, AddNodeCommand};
+use quarry_rpc::results::LinkEntry;
 use quarry_sim::error::LabError;
 use quarry_sim::model::desired::{DesiredState, millis};
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::topology::Edge;
 use quarry_sim::model::values::LinkShape;
-use serde_json::{Value, json};
+use serde_json::Number;
 
 use super::client::NodeClient;
 use super::cluster::Cluster;
@@ -129,12 +132,12 @@ impl<'a> Round<'a> {
         let allowed_peers = self.allowed_peers(client, neighbours);
 
         let mut controls = vec![
-            ("setlinks", json!([links, self.cluster.config.seed])),
-            ("setallowedpeers", json!([allowed_peers])),
-            ("setnetworkactive", json!([true])),
+            requests::setlinks(&links, Some(self.cluster.config.seed)).ignore_result(),
+            requests::setallowedpeers(allowed_peers.as_deref()).ignore_result(),
+            requests::setnetworkactive(true).ignore_result(),
         ];
         if client.payout.is_some() {
-            controls.push(("sethashrate", json!([hash_rate])));
+            controls.push(requests::sethashrate(Some(hash_rate)).ignore_result());
         }
         client.send_controls(controls)?;
         client.renew_lease();
@@ -179,7 +182,8 @@ impl<'a> Round<'a> {
         let mut results = Vec::new();
         for (a, b) in self.cluster.log.observed(|observed| missing_links(self.desired, observed)) {
             if let (Some(listener), Some(dialer)) = (self.running.get(&a), self.running.get(&b)) {
-                results.push(dialer.call("addnode", json!([listener.address, "onetry"])));
+                let dial = requests::addnode(&listener.address, AddNodeCommand::OneTry);
+                results.push(dialer.get(&dial));
             }
         }
         results
@@ -210,16 +214,15 @@ fn missing_links(desired: &DesiredState, observed: &ObservedState) -> Vec<Edge> 
 }
 
 /// Returns one entry of the list that `setlinks` takes.
-fn link(peer_id: &str, shape: LinkShape) -> Value {
-    let mut link = json!({
-        "peer": peer_id,
-        "latency": millis(shape.latency),
-        "jitter": millis(shape.jitter),
-    });
-    if let Some(bandwidth) = shape.bandwidth {
-        link["bandwidth"] = bandwidth.into();
+fn link(peer_id: &str, shape: LinkShape) -> LinkEntry {
+    let in_millis =
+        |delay: Duration| Number::from_f64(millis(delay)).expect("a duration is finite");
+    LinkEntry {
+        peer: peer_id.to_owned(),
+        latency: in_millis(shape.latency),
+        jitter: in_millis(shape.jitter),
+        bandwidth: shape.bandwidth,
     }
-    link
 }
 
 /// Returns true if the running nodes have the connections that the desired state asks for.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quarry_core::primitives::Work;
+use quarry_rpc::requests;
 use quarry_rpc::results::GetBlockchainInfo;
-use serde_json::json;
 
 use super::client::NodeClient;
 use super::parallel::for_each;
@@ -31,7 +31,7 @@ pub(super) type Chains = BTreeMap<usize, GetBlockchainInfo>;
 /// because a mining network changes its tip often.
 pub(super) fn query(clients: &[Arc<NodeClient>]) -> Chains {
     let chains = for_each(clients, |client| {
-        let chain = client.get("getblockchaininfo", json!([])).ok()?;
+        let chain = client.get(&requests::getblockchaininfo()).ok()?;
         Some((client.number, chain))
     });
     chains.into_iter().flatten().collect()

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use quarry_core::primitives::{BlockHash, Txid};
-use quarry_rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
+use quarry_rpc::requests;
+use quarry_rpc::results::GetRawTransaction;
 use quarry_sim::error::LabError;
 use quarry_sim::model::details::{BlockTransaction, Details, TransactionAtNode, TransactionState};
 use quarry_sim::model::event::NodeState;
 use quarry_sim::model::values::NodeRef;
-use serde_json::json;
 
 use super::client::Balances;
 use super::cluster::Cluster;
@@ -21,7 +21,7 @@ const MAX_TRANSACTIONS: usize = 200;
 /// Returns a node's balance and the size of its mempool.
 pub(super) fn node(cluster: &Cluster, node: &NodeRef) -> Result<Details, LabError> {
     let client = cluster.client(node)?;
-    let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([]))?;
+    let mempool = client.get(&requests::getmempoolinfo())?;
     // The mempool is still worth showing if the wallet cannot be read.
     let balances = client.balances().unwrap_or(Balances::ZERO);
     Ok(Details::Node {
@@ -33,10 +33,10 @@ pub(super) fn node(cluster: &Cluster, node: &NodeRef) -> Result<Details, LabErro
 
 /// Returns a block with its transactions, from the first node that has it.
 pub(super) fn block(cluster: &Cluster, hash: BlockHash) -> Result<Details, LabError> {
-    let block: GetBlock<GetRawTransaction> = cluster
+    let block = cluster
         .clients()
         .iter()
-        .find_map(|client| client.get("getblock", json!([hash, 2])).ok())
+        .find_map(|client| client.get(&requests::getblock_with_transactions(hash)).ok())
         .ok_or_else(|| LabError::invalid("no running node has this block"))?;
     let txs =
         block.tx.iter().take(MAX_TRANSACTIONS).enumerate().map(|(index, tx)| BlockTransaction {
@@ -57,7 +57,7 @@ pub(super) fn block(cluster: &Cluster, hash: BlockHash) -> Result<Details, LabEr
 /// Returns a transaction and where each node has it.
 pub(super) fn transaction(cluster: &Cluster, txid: Txid) -> Details {
     let responses = for_each(&cluster.clients(), |client| {
-        let tx: GetRawTransaction = client.get("getrawtransaction", json!([txid, 1])).ok()?;
+        let tx = client.get(&requests::getrawtransaction_decoded(txid)).ok()?;
         Some((client.number, tx))
     });
     let by_node: BTreeMap<_, _> = responses.into_iter().flatten().collect();

@@ -9,10 +9,10 @@
 use std::time::{Duration, Instant};
 
 use quarry_core::util::sync::lock;
-use quarry_rpc::results::{Condition, GetBlockchainInfo};
+use quarry_rpc::requests;
+use quarry_rpc::results::Condition;
 use quarry_sim::model::condition::NodeCondition;
 use quarry_sim::model::event::Event;
-use serde_json::json;
 
 use super::client::NodeClient;
 use super::controls;
@@ -85,8 +85,7 @@ pub(super) fn unexplained(
 
 /// Returns the [`unexplained`] conditions that a node has now, if it responds.
 pub(super) fn query(reconciler: &Reconciler, client: &NodeClient) -> Option<Vec<NodeCondition>> {
-    let chain: GetBlockchainInfo =
-        client.get_within("getblockchaininfo", json!([]), CALL_TIMEOUT).ok()?;
+    let chain = client.get_within(&requests::getblockchaininfo(), CALL_TIMEOUT).ok()?;
     Some(unexplained(reconciler, client.number, &chain.conditions))
 }
 

@@ -11,6 +11,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use quarry_core::primitives::BlockHash;
+use quarry_rpc::requests;
+use quarry_rpc::results::GetBlockCount;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Action;
 use quarry_sim::model::backend::{Backend, LiveNetwork, Operation, Update};
@@ -18,7 +20,6 @@ use quarry_sim::model::event::{Event, Level, NodeState, Record};
 use quarry_sim::model::load::Load;
 use quarry_sim::model::log::Reader;
 use quarry_sim::model::observed::ObservedState;
-use serde_json::json;
 
 use super::cluster::Cluster;
 use super::controller::Controller;
@@ -182,8 +183,7 @@ impl Backend for Driver {
     fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
         let cluster = self.controller.cluster();
         let data = cluster.client(&from.into())?.raw_block(block)?;
-        let rejection: Option<String> =
-            cluster.client(&to.into())?.get("submitblock", json!([data]))?;
+        let rejection = cluster.client(&to.into())?.submit_block(&data)?;
         self.carried_at = self.now();
         match rejection.as_deref() {
             // BIP22: "inconclusive" means that the block is stored on a side branch.
@@ -269,7 +269,7 @@ fn wait_for_logged_tips(cluster: &Cluster) -> Result<(), LabError> {
     let begin = Instant::now();
     for client in cluster.clients() {
         let number = client.number;
-        let Ok(height) = client.get::<u32>("getblockcount", json!([])) else {
+        let Ok(GetBlockCount(height)) = client.get(&requests::getblockcount()) else {
             continue;
         };
         let is_logged = |observed: &ObservedState| {

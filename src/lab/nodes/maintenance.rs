@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::util::log;
-use quarry_rpc::results::GetMiningStatus;
+use quarry_rpc::requests;
 use quarry_sim::model::event::Level;
 use quarry_sim::model::names::format_groups;
-use serde_json::json;
 
 use super::client::NodeClient;
 use super::parallel::for_each;
@@ -22,7 +21,7 @@ const CHECKED_MINERS: usize = 16;
 
 /// Returns whether a node's miner keeps its hash rate, if the node responds.
 pub(super) fn keeps_rate(client: &NodeClient) -> Option<bool> {
-    let status: GetMiningStatus = client.get("getminingstatus", json!([])).ok()?;
+    let status = client.get(&requests::getminingstatus()).ok()?;
     Some(status.keeps_rate)
 }
 

@@ -7,13 +7,11 @@ use std::time::{Duration, Instant};
 
 use quarry_core::util::sync::lock;
 use quarry_node::DataDir;
-use quarry_rpc::ClientError;
-use quarry_rpc::results::GetNetworkInfo;
+use quarry_rpc::{ClientError, requests};
 use quarry_sim::error::LabError;
 use quarry_sim::model::event::{Event, Level, NodeState};
 use quarry_sim::model::log::Log;
 use quarry_sim::model::names::color;
-use serde_json::json;
 
 use super::client::NodeClient;
 use super::observer::Observer;
@@ -106,7 +104,7 @@ impl Node {
     /// Calls `uptime`, and returns true if the node responds. Logs it if the node has frozen or
     /// recovered, except for a node that the lab has not started: a heartbeat thread watches those.
     fn probe(&self, client: &Arc<NodeClient>) -> bool {
-        let is_frozen = match client.rpc.call_within("uptime", json!([]), PROBE_TIMEOUT) {
+        let is_frozen = match client.rpc.get_within(&requests::uptime(), PROBE_TIMEOUT) {
             Ok(_) => false,
             Err(ClientError::Timeout(_)) if client.events.is_streaming() => true,
             Err(_) => return false,
@@ -201,7 +199,7 @@ impl Node {
 /// Logs the version of a node that is coming up. The same record clears the problems that the node
 /// reported before its restart.
 fn log_version(log: &Log, client: &NodeClient) {
-    let info = client.get::<GetNetworkInfo>("getnetworkinfo", json!([]));
+    let info = client.get(&requests::getnetworkinfo());
     log.push(Event::Diagnosis {
         node: client.number,
         version: info.ok().and_then(|info| info.quarry_version()),

@@ -11,12 +11,11 @@ use std::time::{Duration, Instant};
 
 use quarry_core::consensus::{ChainSpec, Retarget};
 use quarry_core::util::sync::lock;
-use quarry_rpc::results::{GetBlockchainInfo, GetMiningInfo};
+use quarry_rpc::requests;
 use quarry_sim::error::LabError;
 use quarry_sim::model::chain::Retargeting;
 use quarry_sim::model::desired::DesiredState;
 use quarry_sim::model::event::{Event, NodeState};
-use serde_json::json;
 
 use super::attach::scenario_lock::AttachedLabLocks;
 use super::client::NodeClient;
@@ -211,10 +210,10 @@ impl Reconciler {
     fn difficulty(&self, node: &NodeClient) -> Result<f64, LabError> {
         // The tip of a new chain that retargets has the emergency difficulty.
         if self.cluster.config.retargeting == Retargeting::Quarry {
-            let mining: GetMiningInfo = node.get("getmininginfo", json!([]))?;
+            let mining = node.get(&requests::getmininginfo())?;
             Ok(mining.next.difficulty)
         } else {
-            let chain: GetBlockchainInfo = node.get("getblockchaininfo", json!([]))?;
+            let chain = node.get(&requests::getblockchaininfo())?;
             Ok(chain.difficulty)
         }
     }

@@ -14,13 +14,14 @@ use std::time::Duration;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Txid};
 use quarry_core::util::sync::lock;
+use quarry_rpc::requests;
+use quarry_rpc::results::SentTxid;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment};
 use quarry_sim::model::chain::BLOCK_WORK;
 use quarry_sim::model::inspection::Inspection;
 use quarry_sim::model::observed::ObservedNode;
 use quarry_sim::model::values::{Coins, NodeRef};
-use serde_json::json;
 
 use super::chain_reader::{ChainReader, SignedTransaction};
 use super::client::NodeClient;
@@ -229,7 +230,8 @@ impl StudentNodes {
         for tx in signed_gifts.iter().rev() {
             match payer.reject_reason(&tx.hex)?.as_deref() {
                 None => {
-                    let txid = payer.get("sendrawtransaction", json!([tx.hex, 0]))?;
+                    let SentTxid(txid) =
+                        payer.get(&requests::sendrawtransaction_any_fee(&tx.hex))?;
                     return Ok(Delivery::Sent(txid));
                 }
                 Some("missing-inputs") => {}
@@ -281,11 +283,10 @@ impl StudentNodes {
     ) -> Result<(), LabError> {
         let student = self.cluster().client(&node.into())?;
         // This call fails if a miner has just confirmed the transaction.
-        let ancestors: Vec<Txid> =
-            payer.get("getmempoolancestors", json!([txid])).unwrap_or_default();
+        let ancestors = payer.get(&requests::getmempoolancestors(txid)).unwrap_or_default();
         for txid in ancestors.into_iter().chain([txid]) {
-            let data: String = payer.get("getrawtransaction", json!([txid]))?;
-            student.call("sendrawtransaction", json!([data, 0]))?;
+            let data = payer.get(&requests::getrawtransaction_hex(txid))?;
+            student.get(&requests::sendrawtransaction_any_fee(&data))?;
         }
         Ok(())
     }
@@ -296,7 +297,8 @@ impl StudentNodes {
         let payer = self.payer(gift)?;
         let gifts_per_block = u64::from(self.cluster().config.chain.max_block_size) / GIFT_SPACE;
         for chunk in txids.chunks(gifts_per_block.max(1) as usize) {
-            let mempool: BTreeSet<Txid> = payer.get("getrawmempool", json!([]))?;
+            let mempool: BTreeSet<Txid> =
+                payer.get(&requests::getrawmempool())?.into_iter().collect();
             let unconfirmed: Vec<_> =
                 chunk.iter().copied().filter(|txid| mempool.contains(txid)).collect();
             if !unconfirmed.is_empty() {
@@ -432,7 +434,7 @@ impl StudentNodes {
         let client = self.cluster().client(&node.into())?;
         self.cluster().observer.credit_block(block.hash(), node);
         let data = hex::encode(block.to_bytes());
-        match client.get::<Option<String>>("submitblock", json!([data]))?.as_deref() {
+        match client.submit_block(&data)?.as_deref() {
             None => Ok(true),
             Some("inconclusive" | "duplicate") => Ok(false),
             Some(reason) => {

@@ -2,31 +2,13 @@
 
 use quarry_core::consensus::coinbase;
 use quarry_core::primitives::{
-    Amount, Block, BlockHash, BlockHeader, CompactTarget, Decode, MerkleRoot, PubkeyHash, Target,
-    Transaction,
+    Amount, Block, BlockHeader, CompactTarget, Decode, MerkleRoot, PubkeyHash, Target, Transaction,
 };
+use quarry_rpc::requests;
+use quarry_rpc::results::GetBlockTemplate;
 use quarry_sim::error::LabError;
-use serde::Deserialize;
-use serde_json::json;
 
 use super::client::NodeClient;
-
-/// The keys of `getblocktemplate` that a block needs.
-#[derive(Deserialize)]
-struct GetBlockTemplate {
-    version: i32,
-    previousblockhash: BlockHash,
-    transactions: Vec<TemplateEntry>,
-    coinbasevalue: u64,
-    curtime: u32,
-    bits: String,
-    height: u32,
-}
-
-#[derive(Deserialize)]
-struct TemplateEntry {
-    data: String,
-}
 
 /// A block that lacks only its nonce.
 #[derive(Debug, Clone)]
@@ -45,7 +27,7 @@ impl Template {
         payout: PubkeyHash,
         extra_nonce: u64,
     ) -> Result<Self, LabError> {
-        let template = node.get("getblocktemplate", json!([]))?;
+        let template = node.get(&requests::getblocktemplate())?;
         Self::build(&template, payout, extra_nonce).ok_or_else(|| {
             LabError::invalid(format!("node {} has sent an invalid template", node.number))
         })

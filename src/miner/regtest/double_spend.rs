@@ -20,12 +20,14 @@ const MAX_ANCESTORS: usize = 1000;
 pub(crate) type KeySource<'a> = &'a dyn Fn(&PubkeyHash) -> Option<SecretKey>;
 
 /// How a transaction was made invalid.
-#[derive(Debug, serde::Serialize)]
-pub(super) struct DoubleSpend {
-    pub(super) txid: Txid,
+#[derive(Debug)]
+pub struct DoubleSpend {
+    /// The transaction that is now invalid.
+    pub txid: Txid,
     /// The transaction whose inputs were spent again: `txid` or an ancestor.
-    replaced: Txid,
-    pub(super) replacement: Txid,
+    pub replaced: Txid,
+    /// The transaction that spends those inputs instead.
+    pub replacement: Txid,
 }
 
 /// A transaction from the active chain, the mempool or the dropped transactions.

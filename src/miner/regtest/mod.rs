@@ -29,8 +29,9 @@ use super::generate::GenerateError;
 use super::template::{Template, TemplateError};
 
 pub use auto::AutoMining;
+pub use double_spend::DoubleSpend;
 pub use faucet::faucet_payout;
-pub use reorg::ReorgChanges;
+pub use reorg::{Reorg, ReorgChanges};
 
 /// Maximum attempts of an operation whose blocks other miners keep making stale.
 const MAX_RACES: usize = 100;
@@ -141,9 +142,11 @@ pub struct Regtest {
 }
 
 /// A block that a tool mined or disconnected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockId {
+    /// The block's hash.
     pub hash: BlockHash,
+    /// The block's height.
     pub height: u32,
 }
 

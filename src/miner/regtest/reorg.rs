@@ -30,22 +30,23 @@ pub struct ReorgChanges {
 }
 
 /// The result of [`Regtest::reorg`].
-#[derive(Debug, serde::Serialize)]
+#[derive(Debug)]
 pub struct Reorg {
     /// The last block common to both branches.
-    fork: BlockId,
+    pub fork: BlockId,
     /// The blocks of the old branch, highest first.
-    disconnected: Vec<BlockId>,
+    pub disconnected: Vec<BlockId>,
     /// The blocks of the new branch, lowest first.
-    connected: Vec<BlockId>,
+    pub connected: Vec<BlockId>,
     /// Transactions that left the chain without a replacement: the requested ones, and those that
     /// spend from a transaction that left.
-    dropped: Vec<Txid>,
+    pub dropped: Vec<Txid>,
     /// The serialization of each of `dropped`, which RPC no longer finds by its txid.
-    dropped_hex: Vec<String>,
-    double_spends: Vec<DoubleSpend>,
+    pub dropped_hex: Vec<String>,
+    /// The transactions that the new branch makes invalid.
+    pub double_spends: Vec<DoubleSpend>,
     /// Transactions that left the chain for the mempool, parents first.
-    unconfirmed: Vec<Txid>,
+    pub unconfirmed: Vec<Txid>,
 }
 
 /// A validated plan for a reorg.

@@ -9,9 +9,10 @@ use std::time::Duration;
 use quarry_core::primitives::{Amount, BlockHash, MAX_MONEY, PubkeyHash, Txid};
 use quarry_mempool::{MempoolHandle, MempoolStopped, MempoolTask};
 use quarry_miner::{GenerateError, GenerateOptions, generate_blocking};
+use quarry_rpc::requests::Request;
 use quarry_rpc::{InProcess, RpcContext, RpcError};
 use quarry_wallet::service::WalletService;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 use super::DataDir;
 use super::offline::OfflineChain;
@@ -80,8 +81,12 @@ impl OfflineWallets {
     }
 
     /// Calls an RPC method on the wallet `wallet`.
-    pub fn call(&self, wallet: &str, method: &str, params: Value) -> Result<Value, RpcError> {
-        self.rpc.call(wallet, method, params)
+    pub fn get<T: DeserializeOwned>(
+        &self,
+        wallet: &str,
+        request: &Request<T>,
+    ) -> Result<T, RpcError> {
+        self.rpc.get(wallet, request)
     }
 
     /// Submits the wallets' unconfirmed payments to the mempool, as a node does at its start.

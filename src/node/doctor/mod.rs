@@ -24,8 +24,7 @@ use quarry_core::os::files::sync_dir;
 use quarry_core::primitives::Amount;
 use quarry_core::util::format::shell_word;
 use quarry_network::Condition;
-use quarry_rpc::results::GetBlockchainInfo;
-use quarry_rpc::{Client, ClientError};
+use quarry_rpc::{Client, ClientError, requests};
 
 use crate::datadir::lock::Occupant;
 use crate::datadir::{DataDir, NetworkDir};
@@ -277,9 +276,8 @@ fn check_node(report: &mut DoctorReport, dir: &NetworkDir) -> bool {
     };
     report.facts.push(("Node", state));
 
-    let info = Client::find(dir.path()).and_then(|client| {
-        client.get::<GetBlockchainInfo>("getblockchaininfo", serde_json::json!([]))
-    });
+    let info =
+        Client::find(dir.path()).and_then(|client| client.get(&requests::getblockchaininfo()));
     match info {
         Ok(info) => {
             report.facts.push(("Sync", info.sync.to_string()));

@@ -18,6 +18,7 @@ use ureq::http::StatusCode;
 use zeroize::Zeroizing;
 
 use crate::error::{RpcError, code};
+use crate::requests::{self, Request};
 use crate::server::cookie::{COOKIE_FILE, Cookie};
 
 use node_file::{NODE_FILE, NodeFile};
@@ -165,7 +166,7 @@ impl Client {
             }
         };
         client.authorization = basic_authorization(&cookie);
-        match client.call_within("uptime", json!([]), PROBE_TIMEOUT) {
+        match client.get_within(&requests::uptime(), PROBE_TIMEOUT) {
             Ok(_) => Ok(client),
             // The node was killed and another process, possibly another node, now has its port.
             Err(ClientError::Unauthorized(_) | ClientError::InvalidResponse { .. })
@@ -219,66 +220,69 @@ impl Client {
         Self { path, ..self }
     }
 
-    /// Calls a method with an array or object of parameters. There is no response timeout.
-    ///
-    /// # Errors
-    /// [`ClientError`].
-    pub fn call(&self, method: &str, params: Value) -> Result<Value, ClientError> {
-        self.result_of(self.exchange(&request(method, params), NO_TIMEOUT)?)
-    }
-
-    /// Like [`call`](Self::call), but fails with [`ClientError::Timeout`] after `timeout`.
-    pub fn call_within(
-        &self,
-        method: &str,
-        params: Value,
-        timeout: Duration,
-    ) -> Result<Value, ClientError> {
-        self.result_of(self.exchange(&request(method, params), Some(timeout))?)
-    }
-
-    /// Like [`call`](Self::call), but deserializes the result into `T`.
+    /// Sends a request, and reads its result. There is no response timeout.
     ///
     /// # Errors
     /// [`ClientError`]; [`ClientError::InvalidResponse`] if the result does not match `T`.
-    pub fn get<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, ClientError> {
-        self.parse(method, &self.call(method, params)?)
+    pub fn get<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, ClientError> {
+        self.parse(request, &self.send(request.method, &request.params, NO_TIMEOUT)?)
     }
 
     /// Like [`get`](Self::get), but fails with [`ClientError::Timeout`] after `timeout`.
     pub fn get_within<T: DeserializeOwned>(
         &self,
-        method: &str,
-        params: Value,
+        request: &Request<T>,
         timeout: Duration,
     ) -> Result<T, ClientError> {
-        self.parse(method, &self.call_within(method, params, timeout)?)
+        self.parse(request, &self.send(request.method, &request.params, Some(timeout))?)
     }
 
-    /// Deserializes a result of [`call`](Self::call), for a caller that also needs the JSON exactly
-    /// as the node sent it.
+    /// Like [`get`](Self::get), for several requests in one batch.
+    pub fn get_each<T: DeserializeOwned>(
+        &self,
+        requests: &[Request<T>],
+    ) -> Result<Vec<T>, ClientError> {
+        let batch = requests.iter().map(|request| envelope(request.method, &request.params));
+        let replies: Vec<_> = self.exchange(&batch.collect(), NO_TIMEOUT)?;
+        if replies.len() != requests.len() {
+            let reason = format!("{} replies to {} requests", replies.len(), requests.len());
+            return Err(self.bad_response(reason));
+        }
+        let read = |(request, reply)| self.parse(request, &self.result_of(reply)?);
+        requests.iter().zip(replies).map(read).collect()
+    }
+
+    /// Reads the result of `request` from the JSON that [`Request::as_json`] has fetched.
     pub fn parse<T: DeserializeOwned>(
         &self,
-        method: &str,
+        request: &Request<T>,
         result: &Value,
     ) -> Result<T, ClientError> {
         T::deserialize(result).map_err(|error| {
             self.bad_response(format!(
-                "{method}: {error}; if the node runs another release of Quarry, restart it with \
-                 this one"
+                "{}: {error}; if the node runs another release of Quarry, restart it with this one",
+                request.method
             ))
         })
     }
 
-    /// Like [`get`](Self::get), for one call with each of `params`, in a single request.
-    pub fn get_each<T: DeserializeOwned>(
+    /// Calls a method that the user has named, with an array or object of parameters. There is no
+    /// response timeout.
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub fn call_by_name(&self, method: &str, params: Value) -> Result<Value, ClientError> {
+        self.send(method, &params, NO_TIMEOUT)
+    }
+
+    /// Makes one call, and returns its result.
+    fn send(
         &self,
         method: &str,
-        params: impl Iterator<Item = Value>,
-    ) -> Result<Vec<T>, ClientError> {
-        let requests = params.map(|params| request(method, params)).collect();
-        let replies: Vec<_> = self.exchange(&requests, NO_TIMEOUT)?;
-        replies.into_iter().map(|reply| self.parse(method, &self.result_of(reply)?)).collect()
+        params: &Value,
+        timeout: Option<Duration>,
+    ) -> Result<Value, ClientError> {
+        self.result_of(self.exchange(&envelope(method, params), timeout)?)
     }
 
     /// Posts a request or a batch, and deserializes the response body. Any HTTP status but 401 is
@@ -409,6 +413,7 @@ fn rpc_error(error: &Value) -> RpcError {
     }
 }
 
-fn request(method: &str, params: Value) -> Value {
+/// The JSON-RPC request object of a call.
+fn envelope(method: &str, params: &Value) -> Value {
     json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params })
 }

@@ -16,13 +16,14 @@ use serde_json::{Map, Value};
 
 use crate::error::{RpcError, code};
 use crate::schema::arguments::{Arguments, amount_of, type_name};
-use crate::schema::param::{Kind, Param, optional, required};
+use crate::schema::param::{DefaultValue, Kind, Param, optional, required};
 
 /// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
 /// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.
 const MIN_SCRIPT_SIG_BYTES: usize = 1 + 64 + 34;
 
-const DEFAULT_TX_VERSION: i32 = 2;
+/// The default of [`REPLACEABLE`]. [`inputs`] applies it, because an explicit `true` is stricter.
+const DEFAULT_REPLACEABLE: bool = true;
 
 pub(crate) const OUTPUTS: Param = required(
     "outputs",
@@ -34,9 +35,10 @@ pub(crate) const LOCKTIME: Param = optional(
     Kind::Integer,
     "The block height or Unix time before which the transaction cannot be mined",
 )
-.with_default("0");
+.with_default(DefaultValue::Integer(0));
 pub(crate) const TX_VERSION: Param =
-    optional("version", Kind::Integer, "Transaction version, 1 or 2").with_default("2");
+    optional("version", Kind::Integer, "Transaction version, 1 or 2")
+        .with_default(DefaultValue::Integer(2));
 
 pub(crate) const INPUTS: Param = required(
     "inputs",
@@ -49,7 +51,7 @@ pub(crate) const REPLACEABLE: Param = optional(
     "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable \
      regardless",
 )
-.with_default("true");
+.with_default(DefaultValue::Boolean(DEFAULT_REPLACEABLE));
 
 /// Accepted for compatibility with Bitcoin Core, and ignored.
 pub(crate) const ISWITNESS: Param = optional(
@@ -64,7 +66,7 @@ pub(crate) fn assemble(
     replaceable: Option<bool>,
     address_version: u8,
 ) -> Result<Transaction, RpcError> {
-    let lock_time = lock_time(args)?.unwrap_or(0);
+    let lock_time = checked_lock_time(args.integer_or_default(LOCKTIME.name)?)?;
     Ok(Transaction {
         version: version(args)?,
         inputs: inputs(args, replaceable, lock_time)?,
@@ -73,11 +75,13 @@ pub(crate) fn assemble(
     })
 }
 
-/// Reads the [`LOCKTIME`] argument or option.
+/// Reads a `locktime` option that has no fixed default.
 pub(crate) fn lock_time(args: &Arguments<'_>) -> Result<Option<u32>, RpcError> {
-    args.integer::<i64>(LOCKTIME.name)?
-        .map(u32::try_from)
-        .transpose()
+    args.integer(LOCKTIME.name)?.map(checked_lock_time).transpose()
+}
+
+fn checked_lock_time(lock_time: i64) -> Result<u32, RpcError> {
+    u32::try_from(lock_time)
         .map_err(|_| RpcError::invalid_parameter("Invalid parameter, locktime out of range"))
 }
 
@@ -88,7 +92,7 @@ pub(crate) fn inputs(
     replaceable: Option<bool>,
     lock_time: u32,
 ) -> Result<Vec<TxIn>, RpcError> {
-    let default_sequence = if replaceable.unwrap_or(true) {
+    let default_sequence = if replaceable.unwrap_or(DEFAULT_REPLACEABLE) {
         SEQUENCE_REPLACEABLE
     } else if lock_time == 0 {
         SEQUENCE_FINAL
@@ -113,11 +117,10 @@ pub(crate) fn inputs(
 
 /// Reads the [`TX_VERSION`] argument or option.
 pub(crate) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
-    match args.integer::<i64>(TX_VERSION.name)? {
-        None => Ok(DEFAULT_TX_VERSION),
-        Some(1) => Ok(1),
-        Some(2) => Ok(2),
-        Some(_) => Err(RpcError::invalid_parameter("Invalid parameter, version out of range(1~2)")),
+    match args.integer_or_default::<i64>(TX_VERSION.name)? {
+        1 => Ok(1),
+        2 => Ok(2),
+        _ => Err(RpcError::invalid_parameter("Invalid parameter, version out of range(1~2)")),
     }
 }
 

@@ -18,13 +18,14 @@ use quarry_miner::{
     Dating, GenerateError, GenerateOptions, Throttle, generate_block_throttled, generate_throttled,
 };
 use quarry_wallet::Descriptor;
-use serde_json::json;
 
 use crate::context::RpcContext;
 use crate::error::{RpcError, code};
 use crate::json::scan_objects::first_hash;
-use crate::results::GenerateBlock;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{GenerateBlock, GeneratedBlocks};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// Maximum characters of a hex transaction quoted in an error message.
 const MAX_QUOTED_CHARS: usize = 80;
@@ -42,79 +43,73 @@ const MORE: Param = optional(
     "Number of blocks that later calls will generate. Timestamps are backdated so that the last \
      of those blocks has the current time, unless a mock time is set",
 )
-.with_default("0");
+.with_default(DefaultValue::Integer(0));
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "generateblock",
-        params: &[
-            required(
-                "output",
-                Kind::Text,
-                "The address or unranged descriptor that receives the block subsidy",
-            )
-            .with_example(r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#),
-            required(
-                "transactions",
-                Kind::List,
-                "Mempool txids or hex-encoded transactions, in block order. Their fees are not \
-                 claimed",
-            ),
-            optional(
-                "submit",
-                Kind::Boolean,
-                "Submit the block; if false, return it as hex instead",
-            )
-            .with_default("true"),
-        ],
-        description: "Mines a block with exactly the given transactions, on one thread. Quarry: a \
-            guest of a paced network fails or keeps its rate.",
-        result: "{\"hash\": \"hex\", \"hex\"?: \"hex\" (the block, if submit is false)} (object)",
-        run: generateblock,
-    },
-    Method {
-        name: "generatetoaddress",
-        params: &[
-            required("nblocks", Kind::Integer, "The number of blocks to mine"),
-            required("address", Kind::Text, "The address that receives the block rewards"),
-            MAXTRIES,
-            MORE,
-        ],
-        description: "Mines blocks to an address immediately, on one thread. Quarry: a guest of a \
-            paced network fails or keeps its rate.",
-        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
-            mining stopped early",
-        run: generatetoaddress,
-    },
-    Method {
-        name: "generatetodescriptor",
-        params: &[
-            required("num_blocks", Kind::Integer, "The number of blocks to mine"),
-            required(
-                "descriptor",
-                Kind::Text,
-                "The unranged descriptor that receives the block rewards",
-            )
-            .with_example(r#""addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)""#),
-            MAXTRIES,
-            MORE,
-        ],
-        description: "Mines blocks to a descriptor immediately, on one thread. Quarry: a guest of \
-            a paced network fails or keeps its rate.",
-        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
-            mining stopped early",
-        run: generatetodescriptor,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] =
+    &[&GENERATEBLOCK, &GENERATETOADDRESS, &GENERATETODESCRIPTOR];
 
-fn generatetoaddress(call: &Call<'_>) -> RpcResult {
+pub(crate) const GENERATEBLOCK: Method<GenerateBlock> = Method {
+    name: "generateblock",
+    params: &[
+        required(
+            "output",
+            Kind::Text,
+            "The address or unranged descriptor that receives the block subsidy",
+        )
+        .with_example(r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#),
+        required(
+            "transactions",
+            Kind::List,
+            "Mempool txids or hex-encoded transactions, in block order. Their fees are not \
+             claimed",
+        ),
+        optional("submit", Kind::Boolean, "Submit the block; if false, return it as hex instead")
+            .with_default(DefaultValue::Boolean(true)),
+    ],
+    description: "Mines a block with exactly the given transactions, on one thread. Quarry: a \
+        guest of a paced network fails or keeps its rate.",
+    run: generateblock,
+};
+
+pub(crate) const GENERATETOADDRESS: Method<GeneratedBlocks> = Method {
+    name: "generatetoaddress",
+    params: &[
+        required("nblocks", Kind::Integer, "The number of blocks to mine"),
+        required("address", Kind::Text, "The address that receives the block rewards"),
+        MAXTRIES,
+        MORE,
+    ],
+    description: "Mines blocks to an address immediately, on one thread. Quarry: a guest of a \
+        paced network fails or keeps its rate.",
+    run: generatetoaddress,
+};
+
+pub(crate) const GENERATETODESCRIPTOR: Method<GeneratedBlocks> = Method {
+    name: "generatetodescriptor",
+    params: &[
+        required("num_blocks", Kind::Integer, "The number of blocks to mine"),
+        required(
+            "descriptor",
+            Kind::Text,
+            "The unranged descriptor that receives the block rewards",
+        )
+        .with_example(r#""addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)""#),
+        MAXTRIES,
+        MORE,
+    ],
+    description: "Mines blocks to a descriptor immediately, on one thread. Quarry: a guest of \
+        a paced network fails or keeps its rate.",
+    run: generatetodescriptor,
+};
+
+fn generatetoaddress(call: &Call<'_>) -> RpcResult<GeneratedBlocks> {
     let count: u32 = call.args.required_integer("nblocks")?;
     let version = call.context.spec().address_version;
     let payout = call.args.required_address("address", version)?;
     generate(call, count, payout)
 }
 
-fn generatetodescriptor(call: &Call<'_>) -> RpcResult {
+fn generatetodescriptor(call: &Call<'_>) -> RpcResult<GeneratedBlocks> {
     let count: u32 = call.args.required_integer("num_blocks")?;
     let text = call.args.required_text("descriptor")?;
     let descriptor = Descriptor::parse(text, call.context.spec())?;
@@ -134,10 +129,10 @@ fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
 
 /// Mines and submits `count` blocks that pay `payout`, and returns their hashes. Also reads the
 /// arguments `maxtries` and `more`.
-fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
+fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult<GeneratedBlocks> {
     let context = call.context;
     let options = GenerateOptions {
-        following_blocks: call.args.integer("more")?.unwrap_or(0),
+        following_blocks: call.args.integer_or_default("more")?,
         tries: call.args.integer("maxtries")?.unwrap_or(u64::MAX),
         dating: dating(context),
         ..GenerateOptions::new(payout, count)
@@ -147,7 +142,7 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
         let mempool = Some(&context.mempool);
         generate_throttled(&context.chain, mempool, &options, &context.clock, cancel, throttle)
     })?;
-    Ok(json!(hashes))
+    Ok(GeneratedBlocks(hashes))
 }
 
 /// Returns the hash rate limit that applies if this node is a guest, and otherwise `None`. Fails
@@ -168,10 +163,10 @@ pub(super) fn dating(context: &RpcContext) -> Dating {
     }
 }
 
-fn generateblock(call: &Call<'_>) -> RpcResult {
+fn generateblock(call: &Call<'_>) -> RpcResult<GenerateBlock> {
     let payout = parse_payout(call.args.required_text("output")?, call.context.spec())?;
     let texts = call.args.required_texts("transactions")?;
-    let submit = call.args.boolean("submit").unwrap_or(true);
+    let submit = call.args.boolean_or_default("submit")?;
     let transactions =
         texts.into_iter().map(|text| transaction(call, text)).collect::<Result<_, _>>()?;
 
@@ -191,11 +186,11 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
     let hash = block.hash();
     if !submit {
         let hex = Some(hex::encode(block.to_bytes()));
-        return Ok(json!(GenerateBlock { hash, hex }));
+        return Ok(GenerateBlock { hash, hex });
     }
     // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
     context.chain.submit_prepared_blocking(PreparedBlock::mined(block))?;
-    Ok(json!(GenerateBlock { hash, hex: None }))
+    Ok(GenerateBlock { hash, hex: None })
 }
 
 /// Parses an address or an unranged descriptor.

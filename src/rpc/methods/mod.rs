@@ -15,10 +15,10 @@ pub(crate) mod snapshots;
 pub(crate) mod util;
 pub(crate) mod wallet;
 
-use crate::schema::method::{Call, Method, RpcResult};
+use crate::schema::method::{AnyMethod, Call, RpcResult};
 
 /// The method tables in help order. A category may have several tables.
-static CATEGORIES: &[(&str, &[Method])] = &[
+static CATEGORIES: &[(&str, &[&AnyMethod])] = &[
     ("Blockchain", blockchain::activity::METHODS),
     ("Blockchain", blockchain::blocks::METHODS),
     ("Blockchain", blockchain::chain::METHODS),
@@ -44,8 +44,15 @@ static CATEGORIES: &[(&str, &[Method])] = &[
 ];
 
 /// Looks up a method by name.
-pub(crate) fn find(name: &str) -> Option<&'static Method> {
-    CATEGORIES.iter().flat_map(|(_, methods)| methods.iter()).find(|method| method.name == name)
+pub(crate) fn find(name: &str) -> Option<&'static AnyMethod> {
+    let mut all = CATEGORIES.iter().flat_map(|(_, methods)| methods.iter().copied());
+    all.find(|method| method.name == name)
+}
+
+/// Whether the node has a method of this name.
+#[must_use]
+pub fn is_method(name: &str) -> bool {
+    find(name).is_some()
 }
 
 /// Whether a method is *instant*, which means that it runs directly on the async executor. Such a
@@ -55,8 +62,8 @@ pub(crate) fn is_instant(name: &str) -> bool {
     matches!(name, "getblockcount" | "getbestblockhash")
 }
 
-/// Handles several calls of one method at once.
-pub(crate) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult>;
+/// Handles several calls of one method at once, and returns their results as JSON text.
+pub(crate) type BatchHandler = fn(&[Call<'_>]) -> Vec<RpcResult<String>>;
 
 /// The handler for consecutive batch requests to a method, if it has a faster one. The results are
 /// the same as for sequential calls.
@@ -65,12 +72,12 @@ pub(crate) fn batch_handler(name: &str) -> Option<BatchHandler> {
 }
 
 /// All categories, each with its methods sorted by name.
-pub(crate) fn by_category() -> Vec<(&'static str, Vec<&'static Method>)> {
-    let mut categories: Vec<(&str, Vec<&Method>)> = Vec::new();
+pub(crate) fn by_category() -> Vec<(&'static str, Vec<&'static AnyMethod>)> {
+    let mut categories: Vec<(&str, Vec<&AnyMethod>)> = Vec::new();
     for (category, methods) in CATEGORIES {
         match categories.iter_mut().find(|(name, _)| name == category) {
-            Some((_, members)) => members.extend(*methods),
-            None => categories.push((category, methods.iter().collect())),
+            Some((_, members)) => members.extend_from_slice(methods),
+            None => categories.push((category, methods.to_vec())),
         }
     }
     for (_, members) in &mut categories {

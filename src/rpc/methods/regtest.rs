@@ -8,21 +8,36 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use quarry_core::keys::{Address, SecretKey};
-use quarry_core::primitives::{Amount, COIN, PubkeyHash, Txid};
+use quarry_core::primitives::{Amount, AmountError, COIN, PubkeyHash, Txid};
 use quarry_core::util::input::trim;
 use quarry_miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
 use quarry_wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use super::generating::dating;
+use super::raw_transactions::packages::SUBMITPACKAGE;
+use super::raw_transactions::relay::GETRAWTRANSACTION;
 use crate::context::RpcContext;
 use crate::error::{RpcError, code};
-use crate::results::{DecimalAmount, Faucet};
-use crate::schema::arguments::Arguments;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{BlockId, DecimalAmount, DoubleSpend, Faucet, Reorg};
+use crate::schema::arguments::{Arguments, HASH_HEX_LEN};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// Maximum recipients of one faucet payment, which keeps it within the mempool's size limit.
 const MAX_RECIPIENTS: usize = 1000;
+
+/// The default `amount` of `faucet`.
+const ONE_COIN: Amount = {
+    // A reference, because constant evaluation cannot drop an `AmountError`.
+    const CHECKED: &Result<Amount, AmountError> = &Amount::from_units(COIN);
+    match CHECKED {
+        Ok(amount) => *amount,
+        Err(_) => panic!("one coin is below the maximum"),
+    }
+};
 
 /// The keys of the accounts that `quarry up --fund` pays, and as many of their change keys.
 static TEST_KEYS: LazyLock<HashMap<PubkeyHash, SecretKey>> = LazyLock::new(|| {
@@ -40,94 +55,86 @@ const PAYOUT: Param = optional(
      the faucet)",
 );
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "faucet",
-        params: &[
-            required("address", Kind::Any, "The address to pay, or an array of addresses"),
-            optional("amount", Kind::Amount, "The amount for each address, in coins")
-                .with_default("1"),
-        ],
-        description: "Quarry: pays an address and confirms the payment in a block of its own \
-            (regtest only). If the faucet has too few mature coins, it first mines empty blocks: \
-            100 on a fresh chain. It uses no wallet.",
-        result: "{\"txid\": \"hex\", \"vout\": n (the output of the first address; the others \
-            follow it), \"amount\": n, \"blockhash\": \"hex\", \"height\": n} (object)",
-        run: faucet,
-    },
-    Method {
-        name: "reorg",
-        params: &[
-            required("depth", Kind::Integer, "The number of blocks to disconnect"),
-            optional(
-                "drop",
-                Kind::List,
-                "Txids to remove, with their descendants, from the chain and the mempool. To \
-                 submit them again, pass the result's dropped_hex to sendrawtransaction in order",
-            ),
-            optional(
-                "double_spend",
-                Kind::List,
-                "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a \
-                 key for the inputs, the nearest ancestor with known keys is replaced, such as a \
-                 faucet payment",
-            ),
-            optional(
-                "unconfirm",
-                Kind::List,
-                "Txids to return, with their descendants, to the mempool. Automine and timed \
-                 blocks leave them there until you mine a block, send a transaction that spends \
-                 from them, call setautomine or setblocktime, or restart or restore the node. One \
-                 that the mempool rejects is listed as dropped",
-            ),
-        ],
-        description: "Quarry: replaces the last blocks with a competing branch that is one block \
-            longer (regtest only). Other transactions are mined again at the same heights.",
-        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \
-            \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \
-            \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \
-            \"dropped\": [\"txid\", ...] (including descendants, parents first), \
-            \"dropped_hex\": [\"hex\", ...] (the raw transactions, in the same order), \
-            \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \
-            \"replacement\": \"hex\"}, ...], \"unconfirmed\": [\"txid\", ...] (returned to the \
-            mempool, including descendants)} (object)",
-        run: reorg,
-    },
-    Method {
-        name: "setautomine",
-        params: &[required("enabled", Kind::Boolean, "Whether to mine automatically"), PAYOUT],
-        description: "Quarry: mines a block for each transaction that enters the mempool (regtest \
-            only). A call that sends a transaction returns once it is confirmed. If its block \
-            cannot be mined, the call fails with the txid and the cause, and the node keeps \
-            trying.",
-        result: "null",
-        run: setautomine,
-    },
-    Method {
-        name: "setblocktime",
-        params: &[
-            required(
-                "seconds",
-                Kind::Amount,
-                "The interval, from 0.01 seconds to a year, or 0 to stop",
-            )
-            .with_example("1"),
-            PAYOUT,
-        ],
-        description: "Quarry: mines a block with the mempool's transactions at a fixed interval \
-            (regtest only).",
-        result: "null",
-        run: setblocktime,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] = &[&FAUCET, &REORG, &SETAUTOMINE, &SETBLOCKTIME];
 
-/// Runs `handle`, which executes one or more calls. If automine is on, it then mines the
-/// transactions that those calls have sent, so that a client never sees its own transaction
-/// unconfirmed.
+pub(crate) const FAUCET: Method<Faucet> = Method {
+    name: "faucet",
+    params: &[
+        required("address", Kind::Any, "The address to pay, or an array of addresses"),
+        optional("amount", Kind::Amount, "The amount for each address, in coins")
+            .with_default(DefaultValue::Amount(ONE_COIN)),
+    ],
+    description: "Quarry: pays an address and confirms the payment in a block of its own \
+        (regtest only). If the faucet has too few mature coins, it first mines empty blocks: \
+        100 on a fresh chain. It uses no wallet.",
+    run: faucet,
+};
+
+pub(crate) const REORG: Method<Reorg> = Method {
+    name: "reorg",
+    params: &[
+        required("depth", Kind::Integer, "The number of blocks to disconnect"),
+        optional(
+            "drop",
+            Kind::List,
+            "Txids to remove, with their descendants, from the chain and the mempool. To \
+             submit them again, pass the result's dropped_hex to sendrawtransaction in order",
+        ),
+        optional(
+            "double_spend",
+            Kind::List,
+            "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a \
+             key for the inputs, the nearest ancestor with known keys is replaced, such as a \
+             faucet payment",
+        ),
+        optional(
+            "unconfirm",
+            Kind::List,
+            "Txids to return, with their descendants, to the mempool. Automine and timed \
+             blocks leave them there until you mine a block, send a transaction that spends \
+             from them, call setautomine or setblocktime, or restart or restore the node. One \
+             that the mempool rejects is listed as dropped",
+        ),
+    ],
+    description: "Quarry: replaces the last blocks with a competing branch that is one block \
+        longer (regtest only). Other transactions are mined again at the same heights.",
+    run: reorg,
+};
+
+pub(crate) const SETAUTOMINE: Method<()> = Method {
+    name: "setautomine",
+    params: &[required("enabled", Kind::Boolean, "Whether to mine automatically"), PAYOUT],
+    description: "Quarry: mines a block for each transaction that enters the mempool (regtest \
+        only). A call that sends a transaction returns once it is confirmed. If its block \
+        cannot be mined, the call fails with the txid and the cause, and the node keeps \
+        trying.",
+    run: setautomine,
+};
+
+pub(crate) const SETBLOCKTIME: Method<()> = Method {
+    name: "setblocktime",
+    params: &[
+        required(
+            "seconds",
+            Kind::Amount,
+            "The interval, from 0.01 seconds to a year, or 0 to stop",
+        )
+        .with_example("1"),
+        PAYOUT,
+    ],
+    description: "Quarry: mines a block with the mempool's transactions at a fixed interval \
+        (regtest only).",
+    run: setblocktime,
+};
+
+/// Runs `handle`, which executes one or more calls of `method` and returns their results as JSON
+/// text. If automine is on, it then mines the transactions that those calls have sent, so that a
+/// client never sees its own transaction unconfirmed.
 pub(crate) fn with_automine(
     context: &RpcContext,
-    handle: impl FnOnce() -> Vec<RpcResult>,
-) -> Vec<RpcResult> {
+    method: &str,
+    handle: impl FnOnce() -> Vec<RpcResult<String>>,
+) -> Vec<RpcResult<String>> {
     let Some(miner) = context.miner.as_ref().filter(|miner| miner.auto_mining().automine) else {
         return handle();
     };
@@ -138,9 +145,9 @@ pub(crate) fn with_automine(
     let mempool_changed = change_count() != count_before;
 
     let tools = miner.regtest(&context.chain, mempool);
-    let confirm = |result: RpcResult| {
+    let confirm = |result: RpcResult<String>| {
         let result = result?;
-        let sent = sent_txids(&result, mempool_changed);
+        let sent = sent_txids(method, &result, mempool_changed);
         // A call that resends a mempool transaction leaves the mempool unchanged, but that
         // transaction must be confirmed too.
         if mempool_changed || sent.iter().any(|txid| mempool.get_cached(txid).is_some()) {
@@ -151,19 +158,44 @@ pub(crate) fn with_automine(
     results.into_iter().map(confirm).collect()
 }
 
-/// Returns the txids of the transactions that a call may have sent, judging by its result. A txid
-/// can be the result itself, a key of `tx-results` (`submitpackage`), or the member `txid`. Mere
-/// queries also return a `txid` member, so that counts only if the mempool has changed.
-fn sent_txids(result: &Value, mempool_changed: bool) -> Vec<Txid> {
-    let mut texts: Vec<&str> = Vec::new();
-    texts.extend(result.as_str());
-    if mempool_changed {
-        texts.extend(result["txid"].as_str());
+/// The member `txid` of a result. Serde skips the other members without storing them.
+#[derive(Deserialize)]
+struct TxidMember {
+    txid: Txid,
+}
+
+/// The member of the result of `submitpackage` whose keys are txids.
+#[derive(Deserialize)]
+struct PackageMember {
+    #[serde(rename = "tx-results")]
+    tx_results: Map<String, Value>,
+}
+
+/// Returns the txids of the transactions that a call may have sent, judging by its result's JSON
+/// text. A txid can be the result itself, a key of `tx-results` (`submitpackage`), or the member
+/// `txid`. Mere queries also return a `txid` member, so that counts only if the mempool has changed.
+fn sent_txids(method: &str, result: &str, mempool_changed: bool) -> Vec<Txid> {
+    // Looking up a mempool transaction must not fail because its block cannot be mined.
+    if method == GETRAWTRANSACTION.name {
+        return Vec::new();
     }
-    if let Some(package) = result["tx-results"].as_object() {
-        texts.extend(package.keys().map(String::as_str));
+    if method == SUBMITPACKAGE.name {
+        let Ok(PackageMember { tx_results }) = serde_json::from_str(result) else {
+            return Vec::new();
+        };
+        return tx_results.keys().filter_map(|key| key.parse().ok()).collect();
     }
-    texts.into_iter().filter_map(|text| text.parse().ok()).collect()
+    // Serde would also read a struct from an array, and would copy a long string, such as a block.
+    let is_object = result.starts_with('{');
+    let has_length_of_txid = result.trim_matches('"').len() == HASH_HEX_LEN;
+    let txid = if is_object && mempool_changed {
+        serde_json::from_str::<TxidMember>(result).ok().map(|member| member.txid)
+    } else if has_length_of_txid {
+        serde_json::from_str::<Txid>(result).ok()
+    } else {
+        None
+    };
+    txid.into_iter().collect()
 }
 
 /// Returns the miner and its regtest operations, or an error if the network is not regtest.
@@ -192,16 +224,16 @@ fn parse_address(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
     Ok(Address::parse(trim(text), call.context.spec().address_version)?.pubkey_hash())
 }
 
-fn setautomine(call: &Call<'_>) -> RpcResult {
+fn setautomine(call: &Call<'_>) -> RpcResult<()> {
     let (miner, tools) = tools(call)?;
-    let automine = call.args.boolean("enabled").unwrap_or_default();
+    let automine = call.args.required_boolean("enabled")?;
     miner.set_auto_mining(AutoMining { automine, ..settings(call, miner)? });
     // If automine is now on, confirm the transactions that are already in the mempool.
     tools.mine_each_transaction()?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn setblocktime(call: &Call<'_>) -> RpcResult {
+fn setblocktime(call: &Call<'_>) -> RpcResult<()> {
     let (miner, tools) = tools(call)?;
     let block_time = match call.args.any("seconds").and_then(parse_seconds) {
         Some(Duration::ZERO) => None,
@@ -214,7 +246,7 @@ fn setblocktime(call: &Call<'_>) -> RpcResult {
     miner.set_auto_mining(AutoMining { block_time, ..settings(call, miner)? });
     // No timed block may appear after a call that stops them has returned.
     tools.wait_for_turn();
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Parses a duration in seconds from a JSON number or string.
@@ -226,21 +258,21 @@ fn parse_seconds(value: &Value) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-fn faucet(call: &Call<'_>) -> RpcResult {
+fn faucet(call: &Call<'_>) -> RpcResult<Faucet> {
     let (_, tools) = tools(call)?;
     let recipients = faucet_recipients(call)?;
     let value = match call.args.any("amount") {
         Some(_) => call.args.positive_amount("amount")?,
-        None => Amount::from_units(COIN).expect("one coin is below the maximum"),
+        None => call.args.amount_or_default("amount")?,
     };
     let (txid, block) = tools.faucet(&recipients, value, dating(call.context))?;
-    Ok(json!(Faucet {
+    Ok(Faucet {
         txid,
         vout: 0,
         amount: DecimalAmount(value),
         blockhash: block.hash,
         height: block.height,
-    }))
+    })
 }
 
 /// Parses the `address` of `faucet`, which is one address or an array of addresses.
@@ -257,7 +289,7 @@ fn faucet_recipients(call: &Call<'_>) -> Result<Vec<PubkeyHash>, RpcError> {
     call.args.required_texts("address")?.into_iter().map(|text| parse_address(call, text)).collect()
 }
 
-fn reorg(call: &Call<'_>) -> RpcResult {
+fn reorg(call: &Call<'_>) -> RpcResult<Reorg> {
     let (_, tools) = tools(call)?;
     let depth = call.args.required_integer("depth")?;
     let changes = ReorgChanges {
@@ -267,7 +299,24 @@ fn reorg(call: &Call<'_>) -> RpcResult {
     };
     let key_for =
         |hash: &PubkeyHash| wallet_key(call.context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
-    Ok(json!(tools.reorg(depth, &changes, &key_for)?))
+    let report = tools.reorg(depth, &changes, &key_for)?;
+
+    let block_id =
+        |block: &quarry_miner::BlockId| BlockId { hash: block.hash, height: block.height };
+    let double_spends = report.double_spends.iter().map(|spend| DoubleSpend {
+        txid: spend.txid,
+        replaced: spend.replaced,
+        replacement: spend.replacement,
+    });
+    Ok(Reorg {
+        fork: block_id(&report.fork),
+        disconnected: report.disconnected.iter().map(block_id).collect(),
+        connected: report.connected.iter().map(block_id).collect(),
+        dropped: report.dropped,
+        dropped_hex: report.dropped_hex,
+        double_spends: double_spends.collect(),
+        unconfirmed: report.unconfirmed,
+    })
 }
 
 fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
@@ -306,5 +355,52 @@ impl From<RegtestError> for RpcError {
             | RegtestError::Template(_) => code::MISC_ERROR,
         };
         Self::new(code, error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const FIRST: Txid = Txid::from_bytes([2; 32]);
+    const SECOND: Txid = Txid::from_bytes([1; 32]);
+
+    /// The sent txids if the mempool is unchanged, and if it has changed.
+    fn sent(method: &str, result: &Value) -> [Vec<Txid>; 2] {
+        [false, true].map(|changed| sent_txids(method, &result.to_string(), changed))
+    }
+
+    #[test]
+    fn result_that_is_a_txid_counts_as_sent() {
+        assert_eq!(sent("sendrawtransaction", &json!(FIRST)), [vec![FIRST], vec![FIRST]]);
+    }
+
+    #[test]
+    fn txid_member_counts_only_if_the_mempool_has_changed() {
+        let result = json!({ "fee": 0.5, "inputs": [{ "txid": SECOND }], "txid": FIRST });
+        assert_eq!(sent("send", &result), [vec![], vec![FIRST]]);
+    }
+
+    #[test]
+    fn transactions_of_a_package_count_in_their_order() {
+        let entries = json!({ FIRST.to_string(): {}, SECOND.to_string(): {} });
+        let result = json!({ "package_msg": "success", "tx-results": entries });
+        assert_eq!(sent(SUBMITPACKAGE.name, &result), [vec![FIRST, SECOND], vec![FIRST, SECOND]]);
+    }
+
+    #[test]
+    fn other_results_name_no_sent_transaction() {
+        let results = [
+            ("getrawmempool", json!([FIRST])),
+            ("listunspent", json!([{ "txid": FIRST }])),
+            ("getblock", json!(format!("{FIRST}{SECOND}"))),
+            ("setautomine", Value::Null),
+            (GETRAWTRANSACTION.name, json!({ "txid": FIRST })),
+        ];
+        for (method, result) in results {
+            assert!(sent(method, &result).iter().all(Vec::is_empty), "{method}");
+        }
     }
 }

@@ -7,11 +7,13 @@
 use quarry_chain::SettableClock;
 use quarry_core::util::input::trim;
 use quarry_wallet::snapshot::{SnapshotError, Snapshots};
-use serde_json::{Value, json};
 
 use crate::ClockChange;
 use crate::error::{RpcError, code};
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{SnapshotEntry, SnapshotReport};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 const NAME: Param =
     required("name", Kind::Text, "The snapshot's name: letters, digits, '.', '_' and '-'")
@@ -22,55 +24,50 @@ const CLOCK: Param = optional(
     Kind::Boolean,
     "Also bring back the saved mock time, or the system clock if none was set",
 )
-.with_default("false");
+.with_default(DefaultValue::Boolean(false));
 
 const FORGET_IDS: Param = optional(
     "forget_ids",
     Kind::Boolean,
     "Delete the payment IDs that the snapshot lacks, so that a test can use them again",
 )
-.with_default("false");
+.with_default(DefaultValue::Boolean(false));
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "deletesnapshot",
-        params: &[NAME],
-        description: "Quarry: deletes a snapshot.",
-        result: "null",
-        run: deletesnapshot,
-    },
-    Method {
-        name: "listsnapshots",
-        params: &[],
-        description: "Quarry: lists the snapshots of this network, oldest first.",
-        result: "[{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \
-            \"mocktime\"?: n}, ...] (array)",
-        run: listsnapshots,
-    },
-    Method {
-        name: "restoresnapshot",
-        params: &[NAME, CLOCK, FORGET_IDS],
-        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a \
-            snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight \
-            finish first, connections stay open, and later requests wait for the restored state. \
-            It must be the last request of a batch. It fails if it would change the chain while \
-            peers are connected.",
-        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \
-            \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (how the clock, the IDs or the wallets \
-            differ from the saved ones)} (object)",
-        run: restoresnapshot,
-    },
-    Method {
-        name: "savesnapshot",
-        params: &[NAME],
-        description: "Quarry: saves the chain, the mempool, the wallets' transactions and the mock \
-            time under a new name. It saves no keys.",
-        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when \
-            it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock), \
-            \"warnings\"?: [\"str\", ...]} (object)",
-        run: savesnapshot,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] =
+    &[&DELETESNAPSHOT, &LISTSNAPSHOTS, &RESTORESNAPSHOT, &SAVESNAPSHOT];
+
+pub(crate) const DELETESNAPSHOT: Method<()> = Method {
+    name: "deletesnapshot",
+    params: &[NAME],
+    description: "Quarry: deletes a snapshot.",
+    run: deletesnapshot,
+};
+
+pub(crate) const LISTSNAPSHOTS: Method<Vec<SnapshotEntry>> = Method {
+    name: "listsnapshots",
+    params: &[],
+    description: "Quarry: lists the snapshots of this network, oldest first.",
+    run: listsnapshots,
+};
+
+pub(crate) const RESTORESNAPSHOT: Method<SnapshotReport> = Method {
+    name: "restoresnapshot",
+    params: &[NAME, CLOCK, FORGET_IDS],
+    description: "Quarry: returns the chain, the mempool and the wallets' transactions to a \
+        snapshot. Wallets keep all their keys, and their payment IDs. Requests in flight \
+        finish first, connections stay open, and later requests wait for the restored state. \
+        It must be the last request of a batch. It fails if it would change the chain while \
+        peers are connected.",
+    run: restoresnapshot,
+};
+
+pub(crate) const SAVESNAPSHOT: Method<SnapshotReport> = Method {
+    name: "savesnapshot",
+    params: &[NAME],
+    description: "Quarry: saves the chain, the mempool, the wallets' transactions and the mock \
+        time under a new name. It saves no keys.",
+    run: savesnapshot,
+};
 
 /// The snapshots in the network's data directory, which is the parent of the database directory.
 fn snapshots(call: &Call<'_>) -> Snapshots {
@@ -93,31 +90,32 @@ fn snapshot_error(error: SnapshotError) -> RpcError {
     RpcError::new(code, error.to_string())
 }
 
-fn deletesnapshot(call: &Call<'_>) -> RpcResult {
+fn deletesnapshot(call: &Call<'_>) -> RpcResult<()> {
     let name = trim(call.args.required_text("name")?);
     snapshots(call).delete(name).map_err(snapshot_error)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn listsnapshots(call: &Call<'_>) -> RpcResult {
-    Ok(json!(snapshots(call).list().map_err(snapshot_error)?))
+fn listsnapshots(call: &Call<'_>) -> RpcResult<Vec<SnapshotEntry>> {
+    let saved = snapshots(call).list().map_err(snapshot_error)?;
+    Ok(saved.into_iter().map(|snapshot| SnapshotReport::from(snapshot).snapshot).collect())
 }
 
 /// Begins the restore, and has the node restart its components to complete it. If no restart is
 /// possible, the node stops instead.
-fn restoresnapshot(call: &Call<'_>) -> RpcResult {
+fn restoresnapshot(call: &Call<'_>) -> RpcResult<SnapshotReport> {
     let name = trim(call.args.required_text("name")?);
     let snapshots = snapshots(call);
     let lock = snapshots.lock().map_err(snapshot_error)?;
     check_peers(call, &snapshots, name)?;
 
-    let (clock, restored_time) = if call.args.boolean("clock").unwrap_or(false) {
+    let (clock, restored_time) = if call.args.boolean_or_default(CLOCK.name)? {
         let saved = snapshots.mock_time(name).map_err(snapshot_error)?;
         (ClockChange::Set(saved), saved)
     } else {
         (ClockChange::Keep, mock_time(call))
     };
-    let forgets_ids = call.args.boolean(FORGET_IDS.name).unwrap_or(false);
+    let forgets_ids = call.args.boolean_or_default(FORGET_IDS.name)?;
     let mut snapshot = snapshots
         .begin_restore(&lock, name, call.context.spec(), forgets_ids)
         .map_err(snapshot_error)?;
@@ -131,7 +129,7 @@ fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     } else {
         call.context.stop.cancel();
     }
-    Ok(json!(snapshot))
+    Ok(snapshot.into())
 }
 
 /// Fails if peers are connected and the snapshot's tip differs from the current one. The peers
@@ -158,7 +156,7 @@ fn mock_time(call: &Call<'_>) -> u64 {
     call.context.mock_time.as_ref().map_or(0, SettableClock::mock_time)
 }
 
-fn savesnapshot(call: &Call<'_>) -> RpcResult {
+fn savesnapshot(call: &Call<'_>) -> RpcResult<SnapshotReport> {
     let name = trim(call.args.required_text("name")?);
     let (_, warning) = call.context.mempool.save_blocking().map_err(|reason| {
         RpcError::new(code::MISC_ERROR, format!("cannot save the mempool: {reason}"))
@@ -167,5 +165,5 @@ fn savesnapshot(call: &Call<'_>) -> RpcResult {
         .save(name, call.context.reader(), mock_time(call))
         .map_err(snapshot_error)?;
     snapshot.warnings.extend(warning);
-    Ok(json!(snapshot))
+    Ok(snapshot.into())
 }

@@ -1,14 +1,16 @@
 //! Field types and deserializers that several results share.
 
+use std::collections::BTreeMap;
+
 use quarry_core::primitives::Amount;
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Number;
 
-use crate::json::amount::{amount, parse_amount};
+use crate::json::amount::{amount, parse_amount, signed_amount};
 
-/// An amount whose JSON form is a number of coins with eight decimals, such as `0.50000000`.
+/// An amount in coins, with eight decimals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
 pub struct DecimalAmount(#[schemars(with = "Number")] pub Amount);
 
@@ -22,6 +24,56 @@ impl<'de> Deserialize<'de> for DecimalAmount {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let number = Number::deserialize(deserializer)?;
         parse_amount(number.as_str()).map(Self).map_err(D::Error::custom)
+    }
+}
+
+/// An amount in coins, with eight decimals. It may be negative.
+#[derive(Debug, Clone, Copy, JsonSchema)]
+#[schemars(transparent)]
+pub struct SignedAmount {
+    #[schemars(with = "Number")]
+    satoshis: i128,
+}
+
+impl SignedAmount {
+    pub(crate) const fn from_satoshis(satoshis: i128) -> Self {
+        Self { satoshis }
+    }
+}
+
+impl Serialize for SignedAmount {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        signed_amount(self.satoshis).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for SignedAmount {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let number = Number::deserialize(deserializer)?;
+        let (sign, digits) = match number.as_str().strip_prefix('-') {
+            Some(digits) => (-1, digits),
+            None => (1, number.as_str()),
+        };
+        let magnitude = parse_amount(digits).map_err(D::Error::custom)?;
+        Ok(Self::from_satoshis(sign * i128::from(magnitude.units())))
+    }
+}
+
+/// An object whose keys are data, such as txids.
+// It keeps the order of the keys. The caller ensures that they are distinct.
+#[derive(Debug, Clone, JsonSchema)]
+#[schemars(bound = "V: JsonSchema")]
+pub struct OrderedMap<K, V>(#[schemars(with = "BTreeMap<String, V>")] pub Vec<(K, V)>);
+
+impl<K: Serialize, V: Serialize> Serialize for OrderedMap<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(key, value)| (key, value)))
+    }
+}
+
+impl<K, V> FromIterator<(K, V)> for OrderedMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(members: I) -> Self {
+        Self(members.into_iter().collect())
     }
 }
 

@@ -1,49 +1,99 @@
-//! The results of the methods that the CLI and the lab read. A handler builds the struct and a
-//! client deserializes it with [`Client::get`](super::Client::get), so a missing key is an error.
+//! The type of each method's result. A handler builds it, and the CLI and the lab deserialize it
+//! through a [`Request`](crate::requests::Request), so a missing key is an error.
+//!
+//! The doc comments in these files are written for users: `help`, `rpc.discover` and `docs/rpc.md`
+//! are generated from them. Fields have the names and the order of the JSON keys.
 //!
 //! A struct is named after its method. For a method that returns an array, the struct of one
-//! element ends in `Entry`. Fields have the names and the order of the JSON keys, and `docs/rpc.md`
-//! describes them. `rpc::tests::results` checks that each struct agrees with that description.
+//! element ends in `Entry`. If the form of a result depends on an argument, it is an untagged enum
+//! that ends in `Result`.
 //!
 //! An `Option` field has one of two meanings:
 //!
 //! | attribute | meaning |
 //! |---|---|
-//! | `skip_serializing_if = "Option::is_none"` | the key may be absent |
-//! | `deserialize_with = "nullable"` | the key is always present, and may be null |
+//! | `skip_serializing_if = "Option::is_none"` | the key may be absent, and is never null |
+//! | none, or `deserialize_with = "nullable"` if Quarry reads it | the key is always present, and may be null |
 
+mod activity;
+mod block_stats;
+mod block_template;
 mod blockchain;
+mod blocks;
+mod common;
+mod control;
 mod fields;
 mod mempool;
 mod mining;
 mod network;
+mod packages;
+mod peers;
+mod psbt;
+mod raw_transactions;
 mod regtest;
+mod snapshots;
 mod transaction;
+mod util;
 mod utxo;
 mod wallet;
 
-pub(crate) use blockchain::{BlockId, CoinbaseSummary};
-pub use blockchain::{GetBlock, GetBlockHeader, GetBlockchainInfo};
-pub(crate) use fields::DecimalAmount;
-pub(crate) use mempool::EffectiveFees;
-pub use mempool::{GetMempoolInfo, MempoolAcceptEntry, SpenderEntry};
-pub(crate) use mining::NextBlock;
-pub use mining::{GenerateBlock, GetMiningInfo, GetMiningStatus};
-pub(crate) use network::{AddedNodeConnection, LinkEntry, LocalAddress, Reachability};
+pub use activity::GetDescriptorActivity;
+pub(crate) use activity::{ActivityEvent, ReceiveEvent, SpendEvent};
+pub(crate) use block_stats::GetBlockStats;
+pub use block_template::{GetBlockTemplate, GetBlockTemplateResult, TemplateEntry};
+pub(crate) use blockchain::{
+    ChainTipEntry, ChainTipStatus, Deployment, GetChainTxStats, GetDeploymentInfo, GetDifficulty,
+    TipAfterWait, VerifyChain,
+};
+pub use blockchain::{GetBlockCount, GetBlockHash, GetBlockchainInfo};
+pub(crate) use blocks::CoinbaseSummary;
+pub use blocks::{GetBlock, GetBlockHeader, GetBlockHeaderResult, GetBlockResult};
+pub use common::{BlockId, SentTxid, TransactionHex};
+pub(crate) use common::{PsbtBase64, Success};
+pub(crate) use control::{
+    ActiveCommand, Echo, GetMemoryInfo, GetRpcInfo, GetZmqNotifications, Help, LockedMemory,
+    Logging, RpcDiscover,
+};
+pub use control::{Stop, Uptime};
+pub use fields::{DecimalAmount, OrderedMap, SignedAmount};
+pub(crate) use mempool::{
+    FeeDeltaEntry, GetOrphanTxsResult, GetPrioritisedTransactions, ImportMempool, MempoolEntry,
+    MempoolEntryFees, OrphanEntry, SaveMempool,
+};
+pub use mempool::{
+    GetMempoolInfo, GetRawMempoolResult, MempoolEntries, MempoolRelativesResult, SequencedTxids,
+    SpenderEntry,
+};
+pub use mining::{
+    GenerateBlock, GeneratedBlocks, GetMiningInfo, GetMiningStatus, NextBlock, SubmitBlock,
+};
+pub(crate) use mining::{GetNetworkHashPs, GetStratumInfo, StratumWorker};
 pub use network::{
-    AddedNodeEntry, BanEntry, ConfiguredControls, ConnectionType, GetNetworkInfo, GetNodeInfo,
-    PeerEntry,
+    ConfiguredControls, ConnectionCount, GetNetworkInfo, GetNodeInfo, LeaseAllowedPeers, LinkEntry,
+    NetworkActive,
+};
+pub(crate) use network::{GetAllowedPeers, GetNetTotals, LocalAddress, Reachability, UploadTarget};
+pub use packages::MempoolAcceptEntry;
+pub(crate) use packages::{BaseFee, EffectiveFees, PackageEntry, PackageFees, SubmitPackage};
+pub(crate) use peers::NodeAddressEntry;
+pub use peers::{AddedNodeConnection, AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
+pub(crate) use psbt::{
+    AnalyzePsbt, AnalyzedPsbtInput, Bip32Derivation, DecodePsbt, DecodedPsbtInput,
+    DecodedPsbtOutput, FinalizePsbt, MissingSignatures, ProcessPsbt, PsbtGlobalsV2, PsbtRole,
 };
 pub use quarry_network::{Condition, SyncProgress};
-pub use regtest::{Faucet, Reorg};
+pub(crate) use raw_transactions::DecodeScript;
+pub use raw_transactions::GetRawTransactionResult;
+pub use regtest::{DoubleSpend, Faucet, Reorg};
+pub use snapshots::{SnapshotEntry, SnapshotReport};
 pub use transaction::{
-    DecodedInput, DecodedTransaction, GetRawTransaction, OutputValue, SignRawTransaction,
+    DecodedInput, DecodedOutput, DecodedTransaction, GetRawTransaction, OutputValue, Prevout,
+    ScriptPubKey, ScriptSig, SignRawTransaction, SigningError,
 };
-pub(crate) use transaction::{DecodedOutput, Prevout, ScriptPubKey, ScriptSig, SigningError};
-pub(crate) use utxo::ScannedUtxo;
-pub use utxo::{GetTxOut, ScanTxOutSet};
-pub(crate) use wallet::WalletBalances;
-pub use wallet::{
-    Direction, GetAddressBalance, GetBalances, GetWalletBalance, ListPaymentChanges, ListPayments,
-    MergeOutputs, PaymentEntry, PaymentState, ReceivedAmount, RewardTotals, SendFrom, UnspentEntry,
+pub(crate) use util::{
+    DeriveAddressesResult, EstimateSmartFee, GetDescriptorInfo, GetIndexInfo, IndexStatus,
+    MessageSignature, ValidateAddress, VerifyMessage,
 };
+pub use utxo::{GetTxOut, ScanTxOutSet, ScanTxOutSetResult, ScannedUtxo};
+pub(crate) use utxo::{GetTxOutProof, GetTxOutSetInfo, VerifyTxOutProof};
+pub use wallet::*;

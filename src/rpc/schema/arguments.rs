@@ -10,7 +10,7 @@ use quarry_core::primitives::{Amount, AmountError, BlockHash, PubkeyHash, Txid};
 use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Map, Value};
 
-use super::param::Param;
+use super::param::{DefaultValue, Param};
 use crate::error::{RpcError, code};
 use crate::json::amount::parse_amount;
 
@@ -111,6 +111,10 @@ impl<'a> Arguments<'a> {
         self.fields.iter().find(|field| field.param.name == name)
     }
 
+    fn default_of(&self, name: &str) -> Option<DefaultValue> {
+        self.field(name)?.param.default
+    }
+
     /// An optional value of any type that the parameter allows. Like the other optional accessors,
     /// it returns `None` if the argument is omitted or `null`, or if the method has no such
     /// parameter.
@@ -138,6 +142,14 @@ impl<'a> Arguments<'a> {
     /// An optional string.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         self.any(name)?.as_str()
+    }
+
+    /// A string, or the parameter's default.
+    pub(crate) fn text_or_default(&self, name: &str) -> Result<&str, RpcError> {
+        match (self.text(name), self.default_of(name)) {
+            (Some(text), _) | (None, Some(DefaultValue::Text(text))) => Ok(text),
+            (None, _) => Err(missing_parameter(name)),
+        }
     }
 
     /// A required string.
@@ -168,6 +180,19 @@ impl<'a> Arguments<'a> {
         self.any(name)?.as_bool()
     }
 
+    /// A boolean, or the parameter's default.
+    pub(crate) fn boolean_or_default(&self, name: &str) -> Result<bool, RpcError> {
+        match (self.boolean(name), self.default_of(name)) {
+            (Some(flag), _) | (None, Some(DefaultValue::Boolean(flag))) => Ok(flag),
+            (None, _) => Err(missing_parameter(name)),
+        }
+    }
+
+    /// A required boolean.
+    pub(crate) fn required_boolean(&self, name: &str) -> Result<bool, RpcError> {
+        self.boolean(name).ok_or_else(|| missing_parameter(name))
+    }
+
     /// An optional integer that must fit in `T`.
     pub(crate) fn integer<T: TryFrom<i128>>(&self, name: &str) -> Result<Option<T>, RpcError> {
         let Some(value) = self.any(name) else {
@@ -183,6 +208,17 @@ impl<'a> Arguments<'a> {
         })
     }
 
+    /// An integer that must fit in `T`, or the parameter's default.
+    pub(crate) fn integer_or_default<T: TryFrom<i128>>(&self, name: &str) -> Result<T, RpcError> {
+        match (self.integer(name)?, self.default_of(name)) {
+            (Some(number), _) => Ok(number),
+            (None, Some(DefaultValue::Integer(number))) => {
+                T::try_from(number.into()).map_err(|_| missing_parameter(name))
+            }
+            (None, _) => Err(missing_parameter(name)),
+        }
+    }
+
     /// A required integer.
     pub(crate) fn required_integer<T: TryFrom<i128>>(&self, name: &str) -> Result<T, RpcError> {
         self.integer(name)?.ok_or_else(|| missing_parameter(name))
@@ -193,14 +229,12 @@ impl<'a> Arguments<'a> {
         self.any(name)?.as_object()
     }
 
-    /// A verbosity level; `false` and `true` mean 0 and 1.
-    pub(crate) fn verbosity(&self, name: &str, default: u8) -> Result<u8, RpcError> {
+    /// A verbosity level, or the parameter's default. `false` and `true` mean 0 and 1.
+    pub(crate) fn verbosity(&self, name: &str) -> Result<u8, RpcError> {
         if let Some(flag) = self.boolean(name) {
             return Ok(u8::from(flag));
         }
-        let Some(level) = self.integer::<i64>(name)? else {
-            return Ok(default);
-        };
+        let level: i64 = self.integer_or_default(name)?;
         // Bitcoin Core clamps out-of-range levels instead of rejecting them.
         Ok(u8::try_from(level.max(0)).unwrap_or(u8::MAX))
     }
@@ -208,6 +242,14 @@ impl<'a> Arguments<'a> {
     /// An optional amount.
     pub(crate) fn amount(&self, name: &str) -> Result<Option<Amount>, RpcError> {
         self.any(name).map(|value| amount_of(name, value)).transpose()
+    }
+
+    /// An amount, or the parameter's default.
+    pub(crate) fn amount_or_default(&self, name: &str) -> Result<Amount, RpcError> {
+        match (self.amount(name)?, self.default_of(name)) {
+            (Some(amount), _) | (None, Some(DefaultValue::Amount(amount))) => Ok(amount),
+            (None, _) => Err(missing_parameter(name)),
+        }
     }
 
     /// A required amount greater than zero.
@@ -293,7 +335,8 @@ pub(crate) fn parse_path(text: &str) -> &Path {
     if exact.exists() { exact } else { Path::new(trim(text)) }
 }
 
-/// Internal error for a handler that requires a parameter its table entry declares optional.
+/// Internal error for a handler that needs a value of a parameter which is optional and has no
+/// default of that type.
 fn missing_parameter(name: &str) -> RpcError {
     RpcError::internal(format_args!("parameter {name} is missing"))
 }

@@ -4,8 +4,7 @@ use std::iter;
 
 use serde_json::{Map, Value, json};
 
-use super::method::{Method, Param};
-use super::result;
+use super::method::{AnyMethod, Param};
 use crate::methods::by_category;
 
 /// The OpenRPC specification version that the document follows.
@@ -30,7 +29,7 @@ pub fn openrpc() -> Value {
     })
 }
 
-fn describe_method(category: &str, method: &Method) -> Value {
+fn describe_method(category: &str, method: &AnyMethod) -> Value {
     let params: Vec<Value> = method.params.iter().map(describe_param).collect();
     let example_params: Vec<Value> = method
         .params
@@ -44,12 +43,7 @@ fn describe_method(category: &str, method: &Method) -> Value {
         "tags": [{ "name": category }],
         "paramStructure": "either",
         "params": params,
-        "result": {
-            "name": "result",
-            "description": method.result,
-            // An unparsable description yields an empty schema, which a test detects.
-            "schema": result::schema(method.result).unwrap_or_else(|| json!({})),
-        },
+        "result": { "name": "result", "schema": method.run.result_schema() },
         "examples": [{ "name": method.name, "params": example_params }],
     })
 }
@@ -83,7 +77,7 @@ fn schema_of(param: &Param) -> Map<String, Value> {
         }
     }
     if let Some(default) = param.default {
-        schema.insert("default".into(), from_json(default));
+        schema.insert("default".into(), default.to_json());
     }
 
     let mut options = Map::new();
@@ -101,7 +95,7 @@ fn schema_of(param: &Param) -> Map<String, Value> {
     schema
 }
 
-/// Parses a default or example from the method table. A test checks that all are valid JSON.
+/// Parses an example from the method table. A test checks that all are valid JSON.
 fn from_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or(Value::Null)
 }

@@ -1,5 +1,6 @@
 //! Parameter definitions for the method table.
 
+use quarry_core::primitives::Amount;
 use serde_json::Value;
 
 /// A regtest address, for examples.
@@ -17,8 +18,8 @@ pub(crate) struct Param {
     pub(crate) kind: Kind,
     /// Required parameters precede optional ones.
     pub(crate) required: bool,
-    /// Default value shown in the help, as JSON.
-    pub(crate) default: Option<&'static str>,
+    /// What the help shows, and what the handler reads, if the argument is omitted.
+    pub(crate) default: Option<DefaultValue>,
     /// Example value, as JSON. If `None`, the kind's example is used.
     pub(crate) example: Option<&'static str>,
     /// Members of an options object, in groups shared between methods; see [`Param::with_options`].
@@ -27,6 +28,29 @@ pub(crate) struct Param {
     pub(crate) allows_boolean: bool,
     /// Help text.
     pub(crate) description: &'static str,
+}
+
+/// The value of an omitted argument.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DefaultValue {
+    Boolean(bool),
+    Integer(i64),
+    Text(&'static str),
+    Amount(Amount),
+}
+
+impl DefaultValue {
+    /// The argument that has the same effect as omitting it.
+    pub(crate) fn to_json(self) -> Value {
+        match self {
+            Self::Boolean(flag) => flag.into(),
+            Self::Integer(number) => number.into(),
+            Self::Text(text) => text.into(),
+            Self::Amount(amount) => {
+                Value::Number(amount.to_string().parse().expect("an amount is a decimal number"))
+            }
+        }
+    }
 }
 
 /// The JSON types that a parameter accepts. `null` always means that it was omitted.
@@ -160,8 +184,9 @@ pub(crate) const fn optional(name: &'static str, kind: Kind, description: &'stat
 }
 
 impl Param {
-    /// Sets the documented default, as JSON.
-    pub(crate) const fn with_default(self, default: &'static str) -> Self {
+    /// Sets the default, which accessors such as
+    /// [`integer_or_default`](super::arguments::Arguments::integer_or_default) return.
+    pub(crate) const fn with_default(self, default: DefaultValue) -> Self {
         Self { default: Some(default), ..self }
     }
 
@@ -216,7 +241,7 @@ impl Param {
         let optionality = match (self.required, self.default) {
             (true, _) => "required".to_owned(),
             (false, None) => "optional".to_owned(),
-            (false, Some(default)) => format!("optional, default={default}"),
+            (false, Some(default)) => format!("optional, default={}", default.to_json()),
         };
         format!("({}, {optionality})", self.kind.name())
     }

@@ -7,7 +7,7 @@ use crate::error::CODES;
 use crate::methods::by_category;
 
 use super::core_methods::{CORE, reason};
-use super::method::{Method, Param};
+use super::method::{AnyMethod, Param};
 
 /// The handwritten start of the page, which the generated sections follow.
 const HEAD: &str = "\
@@ -19,7 +19,7 @@ Extensions are marked \"Quarry:\".
 
 The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from \
     `rpc.discover` or
-`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it \
+`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc`; regenerate it \
     with
 `make docs`.
 
@@ -42,6 +42,9 @@ The same information is available from `quarry rpc help METHOD`, and as an OpenR
 - **Amounts** are in coins, with eight decimals. They are parsed exactly, from numbers or strings. \
     Fee rates are in coins/kvB or
   sat/vB, as each parameter states.
+- **Results** are listed with one key in each line. Indented keys belong to the object, or to \
+    each element of the array, above
+  them. An optional key may be absent.
 - **Options objects** accept only the listed members. An unknown key or a wrong type fails with \
     error -3 before the call has any
   effect, and an option that differs from its alias fails with -8. Named calls may also pass \
@@ -143,7 +146,7 @@ fn row(prefix: &str, param: &Param) -> String {
 }
 
 /// A method's section: its description, parameter table, result and example.
-fn section(method: &Method) -> String {
+fn section(method: &AnyMethod) -> String {
     let mut text = format!("\n### {}\n\n{}\n", method.name, method.description);
     if !method.params.is_empty() {
         text += "\n| parameter | type | description |\n|---|---|---|\n";
@@ -155,6 +158,7 @@ fn section(method: &Method) -> String {
         }
     }
     let example = method.cli_example();
-    let _ = writeln!(text, "\n```text\n{}\n```\n\n```console\n$ {example}\n```", method.result);
+    let result = method.result_outline();
+    let _ = writeln!(text, "\n```text\n{result}```\n\n```console\n$ {example}\n```");
     text
 }

@@ -4,7 +4,6 @@
 //! error statuses, and its response always has both `result` and `error`. An empty batch returns an
 //! empty array.
 
-use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
@@ -26,7 +25,7 @@ use crate::error::{RpcError, code};
 use crate::methods;
 use crate::schema::arguments::Arguments;
 use crate::schema::core_methods;
-use crate::schema::method::{Call, Method, RpcResult, wrap_in_place};
+use crate::schema::method::{AnyMethod, Call, RpcResult};
 
 /// Maximum requests per batch, the number that mempool.space's electrs sends
 /// (`handle_request_batch`). A batch runs sequentially on one thread.
@@ -86,7 +85,7 @@ struct Completed {
 
 /// A method and the arguments that a request passes to it.
 struct BoundCall {
-    method: &'static Method,
+    method: &'static AnyMethod,
     args: Arguments<'static>,
 }
 
@@ -114,7 +113,6 @@ impl RequestScope<'_> {
             runtime: self.runtime,
             wallet: self.wallet,
             permit: self.permit,
-            raw_json: Cell::new(None),
         }
     }
 }
@@ -337,13 +335,6 @@ fn run_bound_calls(
     let calls: Vec<Call<'_>> =
         bindings.iter().flatten().map(|bound| scope.call(&bound.args)).collect();
     run(scope, first.method, &calls)
-        .into_iter()
-        .zip(&calls)
-        .map(|(result, call)| {
-            let raw_json = call.raw_json.take();
-            result.map(|value| raw_json.unwrap_or_else(|| value.to_string()))
-        })
-        .collect()
 }
 
 /// Looks up the method, checks that the client may call it, and binds its arguments.
@@ -366,18 +357,18 @@ fn bind(scope: &RequestScope<'_>, method: &str, params: Value) -> Result<BoundCa
 }
 
 /// Runs calls of one method, through its batch handler if it has one.
-fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<RpcResult> {
+fn run(scope: &RequestScope<'_>, method: &AnyMethod, calls: &[Call<'_>]) -> Vec<RpcResult<String>> {
     let _active = scope.context.active.enter(method.name);
     let handle = || match methods::batch_handler(method.name) {
         Some(batch_handler) => batch_handler(calls),
-        None => calls.iter().map(|call| (method.run)(call)).collect(),
+        None => calls.iter().map(|call| method.run.respond(call)).collect(),
     };
     // On regtest, `with_automine` waits for a block whenever the mempool has changed during the
     // call, even if another client changed it. An instant method must not block, so it skips that.
     if methods::is_instant(method.name) {
         return handle();
     }
-    methods::regtest::with_automine(scope.context, handle)
+    methods::regtest::with_automine(scope.context, method.name, handle)
 }
 
 fn not_executed() -> RpcError {
@@ -419,6 +410,13 @@ fn version_one_response(id: &Value, result: Result<String, RpcError>) -> String 
     };
     let end = format!(r#","error":{error},"id":{id}}}"#);
     wrap_in_place(r#"{"result":"#, result, &end)
+}
+
+/// Surrounds `text` with `before` and `after` in place. Copying a large response would double its
+/// memory use.
+fn wrap_in_place(before: &str, mut text: String, after: &str) -> String {
+    text.insert_str(0, before);
+    text + after
 }
 
 /// The HTTP status of a version 1 error (Bitcoin Core, `JSONErrorReply`).

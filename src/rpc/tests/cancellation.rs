@@ -1,6 +1,5 @@
 //! Cancellation when the client disconnects, and limits on expensive calls.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use quarry_chain::testing::key;
@@ -32,9 +31,8 @@ fn assert_cancelled(node: &Node, name: &str, params: &Value) {
         runtime: node.runtime.handle(),
         wallet: None,
         permit: &permit,
-        raw_json: Cell::new(None),
     };
-    let response = (method.run)(&call).map_err(|error| error.message);
+    let response = method.run.respond(&call).map_err(|error| error.message);
     assert_eq!(response, Err("Shutting down".to_owned()), "{name}");
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::{Client, ClientError, Cookie, NodeFile};
+use crate::{Client, ClientError, Cookie, NodeFile, requests};
 
 use super::Node;
 
@@ -12,11 +12,12 @@ use super::Node;
 fn a_running_node_is_found_and_called() {
     let node = Node::new();
     let client = Client::find(node.dir.path()).expect("running node");
-    assert_eq!(client.get::<u32>("getblockcount", json!([])).expect("a number"), 0);
-    let error = client.call("getblockhash", json!([5])).expect_err("there is no block 5");
+    assert_eq!(client.get(&requests::getblockcount()).expect("a number").0, 0);
+    let error = client.call_by_name("getblockhash", json!([5])).expect_err("there is no block 5");
     assert_eq!((error.code(), error.to_string().contains("out of range")), (Some(-8), true));
+    let hash = client.get(&requests::getbestblockhash().as_json()).expect("a hash");
     assert!(matches!(
-        client.get::<u32>("getbestblockhash", json!([])),
+        client.parse(&requests::getblockcount(), &hash),
         Err(ClientError::InvalidResponse { .. })
     ));
 }

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::Node;
 use super::protocol::parsed;
-use super::schema::assert_as_described;
 
 fn hex(tx: &Transaction) -> Value {
     json!(hex::encode(tx.to_bytes()))
@@ -116,7 +115,6 @@ fn fee_deltas_are_reported_separately_from_base_fees() {
 fn spender(node: &Node, outpoint: OutPoint, options: &Value) -> Value {
     let outputs = json!([{ "txid": outpoint.txid, "vout": outpoint.vout }]);
     let mut result = node.call("gettxspendingprevout", json!([outputs, options]));
-    assert_as_described("gettxspendingprevout", &result);
     let line = result[0].as_object_mut().expect("object");
     assert_eq!(line.remove("txid"), Some(json!(outpoint.txid)));
     assert_eq!(line.remove("vout"), Some(json!(outpoint.vout)));
@@ -232,7 +230,6 @@ fn importmempool_warns_of_transactions_that_it_skips() {
     let conflict = pay(1, &[parent.inputs[0].previous_output], &[(4, 50 * COIN - 9_000)]);
     node.call("sendrawtransaction", json!([hex(&conflict)]));
     let result = node.call("importmempool", json!([file]));
-    assert_as_described("importmempool", &result);
     let warning = result["warnings"][0].as_str().expect("a warning");
     assert!(warning.starts_with("1 of the file's transactions"), "{warning}");
 }

@@ -169,13 +169,17 @@ impl Node {
         self.request_at("/", method, params)
     }
 
-    /// Like `request`, but to a path that may select a wallet.
+    /// Like `request`, but to a path that may select a wallet. Asserts that a result matches the
+    /// method's schema.
     pub(crate) fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
         let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
         let response = self.post_to(path, body.to_string());
         assert_eq!(response.status, 200, "{method}: {response:?}");
         let response: Value = serde_json::from_str(&response.body).expect("JSON");
         assert_eq!(response["id"], json!(7));
+        if let Some(result) = response.get("result") {
+            schema::assert_as_described(method, result);
+        }
         response
     }
 

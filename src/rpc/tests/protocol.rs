@@ -296,12 +296,8 @@ fn every_method_has_a_help() {
             let help = node.call("help", json!([method.name]));
             let help = help.as_str().expect("string");
             assert!(help.starts_with(method.name) && help.contains("Result:"), "{help}");
-            for text in method.params.iter().flat_map(|param| {
-                let sample = param.required.then(|| param.sample());
-                param.default.into_iter().chain(sample)
-            }) {
-                let value: Value =
-                    serde_json::from_str(text).expect("samples and defaults are JSON");
+            for text in method.sample_params() {
+                let value: Value = serde_json::from_str(text).expect("samples are JSON");
                 assert!(!value.is_null(), "{}", method.name);
             }
         }

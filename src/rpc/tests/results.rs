@@ -1,17 +1,15 @@
-//! The result structs agree with the documented results and with a running node.
+//! Clients read the result structs without loss, and reject an incomplete result.
 
 use std::collections::BTreeSet;
 
 use quarry_chain::testing::{key_hash, pay};
 use quarry_core::primitives::{BlockHash, COIN, Encode, OutPoint, Txid, UncheckedAmount};
 use schemars::JsonSchema;
-use schemars::generate::SchemaSettings;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Node;
-use crate::methods;
 use crate::results::{
     AddedNodeEntry, BanEntry, DecodedTransaction, Faucet, GenerateBlock, GetAddressBalance,
     GetBalances, GetBlock, GetBlockHeader, GetBlockchainInfo, GetMempoolInfo, GetMiningInfo,
@@ -20,8 +18,8 @@ use crate::results::{
     PaymentEntry, PeerEntry, Reorg, ScanTxOutSet, SendFrom, SignRawTransaction, SpenderEntry,
     UnspentEntry,
 };
-use crate::schema::result;
-use crate::{Client, ClientError};
+use crate::schema::output::schema_of;
+use crate::{Client, ClientError, requests};
 
 /// One type that a method's result can have.
 struct ResultType {
@@ -31,15 +29,13 @@ struct ResultType {
 }
 
 fn of<T: JsonSchema + DeserializeOwned>() -> ResultType {
-    let settings = SchemaSettings::default().with(|settings| settings.inline_subschemas = true);
-    let generator = settings.for_serialize().into_generator();
     ResultType {
-        schema: generator.into_root_schema_for::<T>().to_value(),
+        schema: schema_of::<T>(),
         can_read: |value| serde_json::from_value::<T>(value).is_ok(),
     }
 }
 
-/// Each method that has a result struct, with all types that its result can have.
+/// Methods whose results Quarry reads, with all types that its result can have.
 fn typed_methods() -> Vec<(&'static str, Vec<ResultType>)> {
     let blocks = vec![of::<String>(), of::<GetBlock>(), of::<GetBlock<GetRawTransaction>>()];
     vec![
@@ -89,82 +85,10 @@ fn is_required(schema: &Value, key: &str) -> bool {
     required.any(|name| name == key)
 }
 
-/// A schema as a set of lines such as `getblock.nextblockhash?: string`.
-#[derive(Default)]
-struct Outline {
-    lines: BTreeSet<String>,
-    /// The starts of the paths inside each `{...}` and `[...]`.
-    undescribed: Vec<String>,
-}
-
-impl Outline {
-    fn add(&mut self, path: &str, schema: &Value) {
-        for alternative in schema["anyOf"].as_array().into_iter().flatten() {
-            self.add(path, alternative);
-        }
-        for name in types(schema) {
-            let name = name.replace("integer", "number");
-            self.lines.insert(format!("{path}: {name}"));
-        }
-        for (key, member) in schema["properties"].as_object().into_iter().flatten() {
-            let mark = if is_required(schema, key) { "" } else { "?" };
-            self.add(&format!("{path}.{key}{mark}"), member);
-        }
-        match &schema["additionalProperties"] {
-            Value::Bool(true) => self.undescribed.push(format!("{path}.")),
-            values @ Value::Object(_) => self.add(&format!("{path}.*"), values),
-            _ => {}
-        }
-        match schema.get("items") {
-            Some(items) => self.add(&format!("{path}[]"), items),
-            None if schema["type"] == "array" => self.undescribed.push(format!("{path}[]")),
-            None => {}
-        }
-    }
-}
-
-/// Lists the keys, types and optional marks on which a description and the structs disagree.
-fn differences(method: &str, description: &str, types: &[ResultType]) -> Vec<String> {
-    let (mut documented, mut derived) = (Outline::default(), Outline::default());
-    documented.add(method, &result::schema(description).expect("valid notation"));
-    for one in types {
-        derived.add(method, &one.schema);
-    }
-    let is_described = |line: &&String| {
-        let mut undescribed = documented.undescribed.iter();
-        !undescribed.any(|start| line.starts_with(start))
-    };
-    let undocumented = derived.lines.difference(&documented.lines).filter(is_described);
-    let unknown = documented.lines.difference(&derived.lines);
-    let undocumented = undocumented.map(|line| format!("only the struct has {line}"));
-    let unknown = unknown.map(|line| format!("only the description has {line}"));
-    undocumented.chain(unknown).collect()
-}
-
-#[test]
-fn structs_have_the_documented_keys() {
-    let mut wrong = Vec::new();
-    for (name, types) in typed_methods() {
-        let method = methods::find(name).expect("the method exists");
-        wrong.extend(differences(name, method.result, &types));
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-#[test]
-fn comparison_detects_a_different_key_type_or_optional_mark() {
-    let count = |description| differences("m", description, &[of::<GenerateBlock>()]).len();
-    assert_eq!(count(r#"{"hash": "hex", "hex"?: "hex"}"#), 0);
-    assert_eq!(count(r#"{"hash": "hex"}"#), 1);
-    assert_eq!(count(r#"{"hash": "hex", "hex"?: "hex", "height": n}"#), 1);
-    assert_eq!(count(r#"{"hash": "hex", "hex": "hex"}"#), 2);
-    assert_eq!(count(r#"{"hash": n, "hex"?: "hex"}"#), 2);
-}
-
 /// Builds a value with only the required keys of a derived schema. Adds the JSON pointer of each key
 /// to `keys`.
 fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
-    if let Some(first) = schema["anyOf"].get(0) {
+    if let Some(first) = schema["anyOf"].get(0).or_else(|| schema["oneOf"].get(0)) {
         return sample(first, pointer, keys);
     }
     match types(schema)[0] {
@@ -181,6 +105,7 @@ fn sample(schema: &Value, pointer: &str, keys: &mut Vec<String>) -> Value {
         "array" => json!([sample(&schema["items"], &format!("{pointer}/0"), keys)]),
         "boolean" => json!(true),
         "integer" | "number" => json!(1),
+        _ if schema.get("const").is_some() => schema["const"].clone(),
         _ if schema.get("enum").is_some() => schema["enum"][0].clone(),
         _ if schema.get("pattern").is_some() => json!(BlockHash::ZERO),
         _ if schema["format"] == "ip" => json!("127.0.0.1"),
@@ -214,9 +139,10 @@ fn result_without_a_required_key_is_rejected() {
 fn missing_key_is_an_error_that_names_the_method_and_the_key() {
     let node = Node::new();
     let client = Client::find(node.dir.path()).unwrap();
-    let mut result = client.call("getblockchaininfo", json!([])).unwrap();
+    let request = requests::getblockchaininfo();
+    let mut result = client.get(&request.as_json()).unwrap();
     result.as_object_mut().unwrap().remove("difficulty");
-    let read = client.parse::<GetBlockchainInfo>("getblockchaininfo", &result);
+    let read = client.parse(&request, &result);
     let Err(ClientError::InvalidResponse { reason, .. }) = read else {
         panic!("{read:?}");
     };

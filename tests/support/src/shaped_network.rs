@@ -259,7 +259,7 @@ fn address() -> String {
 }
 
 fn call(node: &Client, method: &str, params: Value) -> Value {
-    node.call(method, params).unwrap_or_else(|error| panic!("{method} failed: {error}"))
+    node.call_by_name(method, params).unwrap_or_else(|error| panic!("{method} failed: {error}"))
 }
 
 fn text(value: &Value) -> String {

@@ -23,8 +23,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_core::os::signals::stop_signals;
-use quarry_rpc::Client;
-use serde_json::json;
+use quarry_rpc::{Client, requests};
 
 use self::container::{Claim, Container, FIRST_NODE};
 use self::pace::{Pacer, RPC_TIMEOUT};
@@ -247,7 +246,7 @@ impl Replica<'_> {
     fn store_chain(&self, settings: &Settings<'_>) -> bool {
         let context = &settings.context;
         let uptime = Client::find(context.network().path())
-            .and_then(|node| node.call_within("uptime", json!([]), RPC_TIMEOUT));
+            .and_then(|node| node.get_within(&requests::uptime(), RPC_TIMEOUT));
         if uptime.is_err() {
             return false;
         }

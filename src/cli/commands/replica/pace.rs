@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
-use quarry_rpc::Client;
-use serde_json::json;
+use quarry_rpc::{Client, requests};
 
 use super::volume::Volume;
 
@@ -60,7 +59,7 @@ impl Pacer {
             return;
         }
         let result = Client::find(&self.network_dir)
-            .and_then(|node| node.call_within("sethashrate", json!([rate]), RPC_TIMEOUT));
+            .and_then(|node| node.get_within(&requests::sethashrate(Some(rate)), RPC_TIMEOUT));
         self.applied = result.is_ok().then_some(rate);
     }
 }

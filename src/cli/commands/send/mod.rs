@@ -17,10 +17,11 @@ use std::io::{self, IsTerminal};
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_core::util::format::tail;
-use quarry_rpc::results::{GetWalletBalance, ListPayments, PaymentEntry, PaymentState, SendFrom};
+use quarry_rpc::requests::{self, SendFromParams};
+use quarry_rpc::results::{GetWalletBalance, PaymentEntry, PaymentState, SendFrom};
 use quarry_rpc::{ClientError, code};
 use quarry_wallet::Wallet;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::receipt::{Receipt, describe_payment};
 use super::{balance, download};
@@ -31,7 +32,7 @@ use crate::cli::guest;
 use crate::cli::interrupts::Interrupts;
 use crate::cli::term::output::coins;
 use crate::cli::wallet_access;
-use crate::cli::wallet_client::{WalletClient, per_byte};
+use crate::cli::wallet_client::WalletClient;
 
 /// The payment that the user has requested, with its addresses parsed.
 struct Order<'a> {
@@ -104,8 +105,8 @@ impl<'a> Order<'a> {
 
         wallet.load()?;
         if let Some(address) = self.from {
-            let info: Value = wallet.query("getaddressinfo", json!([address.to_string()]))?;
-            if info["ismine"] != true {
+            let info = wallet.query(&requests::getaddressinfo(&address.to_string()))?;
+            if !info.ismine {
                 self.check_wallet_file()?;
             }
         }
@@ -134,7 +135,7 @@ impl<'a> Order<'a> {
         let Some(id) = &self.args.id else {
             return Ok(None);
         };
-        let mut listed: ListPayments = wallet.query("listpayments", json!({ "id": id }))?;
+        let mut listed = wallet.query(&requests::listpayments_by_id(id))?;
         Ok(listed.payments.pop())
     }
 
@@ -216,9 +217,15 @@ impl<'a> Order<'a> {
         wallet: &mut WalletClient<'_>,
         interrupts: &Interrupts,
     ) -> CliResult<Result<SendFrom, ClientError>> {
-        let params = self.sendfrom_params();
+        let request = requests::sendfrom(SendFromParams {
+            from: self.from,
+            to: self.to,
+            amount: self.args.amount,
+            fee_rate: self.args.fee_rate,
+            id: self.args.id.as_deref(),
+        });
         loop {
-            match wallet.send(interrupts, "sendfrom", &params)? {
+            match wallet.send(interrupts, &request)? {
                 Err(error) if error.code() == Some(code::CLIENT_IN_INITIAL_DOWNLOAD) => {}
                 response => return Ok(response),
             }
@@ -230,18 +237,6 @@ impl<'a> Order<'a> {
             // This fails if no peer delivers the blocks.
             download::wait(self.context, wallet)?;
         }
-    }
-
-    /// Returns the positional parameters of `sendfrom`. The source "*" stands for the whole wallet.
-    fn sendfrom_params(&self) -> Value {
-        let mut params = vec![
-            json!(self.from.map_or("*".to_owned(), |from| from.to_string())),
-            json!(self.to.to_string()),
-            coins(self.args.amount),
-            json!(per_byte(self.args.fee_rate)),
-        ];
-        params.extend(self.args.id.as_deref().map(Value::from));
-        params.into()
     }
 
     /// Reports the txid ahead of the receipt, because the command may be killed while it mines or
@@ -303,11 +298,11 @@ impl<'a> Order<'a> {
             None => sent.txid,
             Some(payment) if payment.state == PaymentState::Pending => payment.txid,
             Some(payment) if payment.state == PaymentState::Confirmed => {
-                let transaction: Value = wallet.query("gettransaction", json!([payment.txid]))?;
+                let details = wallet.query(&requests::gettransaction(payment.txid))?;
                 if wallet.has_node() {
                     return Ok(None);
                 }
-                return Ok(transaction["blockhash"].as_str().and_then(|hash| hash.parse().ok()));
+                return Ok(details.transaction.blockhash);
             }
             Some(payment) => {
                 if self.args.wait.is_none() {

@@ -9,7 +9,7 @@ use quarry_core::primitives::Txid;
 use quarry_core::util::format::count;
 use quarry_network::Condition;
 use quarry_rpc::results::PaymentEntry;
-use quarry_rpc::{Client, code};
+use quarry_rpc::{Client, code, requests};
 use serde_json::json;
 
 use super::receipt::{Receipt, describe_payment};
@@ -128,8 +128,8 @@ impl<'a> Wait<'a> {
     }
 
     fn query(&self, txid: Txid) -> CliResult<Lookup> {
-        match self.wallet.call("getpayment", json!([txid])) {
-            Ok(payment) => Ok(Lookup::Found(payment)),
+        match self.wallet.call(&requests::getpayment(txid)) {
+            Ok(payment) => Ok(Lookup::Found(Box::new(payment))),
             Err(error) if error.code() == Some(code::INVALID_ADDRESS_OR_KEY) => {
                 Ok(Lookup::Forgotten)
             }

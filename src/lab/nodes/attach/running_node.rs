@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::util::sync::lock;
-use quarry_rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
-use quarry_rpc::{Client, ClientError};
+use quarry_rpc::results::{ConfiguredControls, GetNodeInfo, LeaseAllowedPeers, PeerEntry};
+use quarry_rpc::{Client, ClientError, requests};
 use quarry_sim::model::log::unix_time;
-use serde_json::json;
 
 use super::attachment::Attachment;
 use super::clock::Clock;
@@ -57,7 +56,7 @@ pub(crate) struct RunningNode {
 /// Calls `getnodeinfo`, and adds the round trip to `clock`.
 fn node_info(client: &Client, clock: &Mutex<Clock>) -> Result<GetNodeInfo, ClientError> {
     let sent = unix_time();
-    let info: GetNodeInfo = client.get_within("getnodeinfo", json!([]), TIMEOUT)?;
+    let info = client.get_within(&requests::getnodeinfo(), TIMEOUT)?;
     lock(clock).add(sent, info.time, unix_time());
     Ok(info)
 }
@@ -121,8 +120,7 @@ impl RunningNode {
             IpAddr::V4(_) => "ip4",
             IpAddr::V6(_) => "ip6",
         };
-        let miner: GetMiningStatus =
-            client.get_within("getminingstatus", json!([]), TIMEOUT).map_err(classify)?;
+        let miner = client.get_within(&requests::getminingstatus(), TIMEOUT).map_err(classify)?;
         Ok(Self {
             address: format!("/{family}/{}/tcp/{}/p2p/{}", p2p.ip(), p2p.port(), info.peerid),
             explorer: locate(rpc, explorer, "--explorer-listen")?,
@@ -157,14 +155,14 @@ impl RunningNode {
 
     /// Returns the node's peers, or none if it does not respond.
     pub(crate) fn peers(&self) -> Vec<PeerEntry> {
-        self.rpc.get_within("getpeerinfo", json!([]), TIMEOUT).unwrap_or_default()
+        self.rpc.get_within(&requests::getpeerinfo(), TIMEOUT).unwrap_or_default()
     }
 
     /// Keeps the list of allowed peers in force for another [`LEASE`]. Returns true if the list has
     /// expired.
     pub(crate) fn renew_lease(&self) -> bool {
-        let params = json!([LEASE.as_secs()]);
-        matches!(self.rpc.get_within("leaseallowedpeers", params, TIMEOUT), Ok(false))
+        let response = self.rpc.get_within(&requests::leaseallowedpeers(LEASE), TIMEOUT);
+        matches!(response, Ok(LeaseAllowedPeers(false)))
     }
 
     /// Returns true if the same run of the node still responds. Also measures its clock.
@@ -181,7 +179,7 @@ impl RunningNode {
     /// Pauses the node's miner, if it has one.
     pub(crate) fn pause(&self) -> Result<(), ClientError> {
         if self.payout.is_some() {
-            self.rpc.call_within("sethashrate", json!([0]), TIMEOUT)?;
+            self.rpc.get_within(&requests::sethashrate_zero(), TIMEOUT)?;
         }
         Ok(())
     }
@@ -189,14 +187,11 @@ impl RunningNode {
     /// Restores the allowed peers, link shapes and hash rate with which the node was started.
     pub(crate) fn restore_settings(&self) -> Result<(), ClientError> {
         let configured = &self.configured;
-        self.rpc.call_within(
-            "setallowedpeers",
-            json!([configured.allowedpeers]),
-            RESTORE_TIMEOUT,
-        )?;
-        self.rpc.call_within("setlinks", json!([configured.links]), RESTORE_TIMEOUT)?;
+        let allowed_peers = configured.allowedpeers.as_deref();
+        self.rpc.get_within(&requests::setallowedpeers(allowed_peers), RESTORE_TIMEOUT)?;
+        self.rpc.get_within(&requests::setlinks(&configured.links, None), RESTORE_TIMEOUT)?;
         if self.payout.is_some() {
-            self.rpc.call_within("sethashrate", json!([configured.hashrate]), RESTORE_TIMEOUT)?;
+            self.rpc.get_within(&requests::sethashrate(configured.hashrate), RESTORE_TIMEOUT)?;
         }
         Ok(())
     }

@@ -6,19 +6,33 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use quarry_core::util::sync::lock;
+use quarry_rpc::requests::{self, Request};
 use quarry_sim::error::LabError;
-use serde_json::Value;
+use serde::de::IgnoredAny;
 
 use crate::nodes::attach::running_node::RunningNode;
 
-/// The method that restricts a node's peers. Its parameter is a list, or null for no restriction.
-const SET_ALLOWED_PEERS: &str = "setallowedpeers";
+/// The request of a control.
+pub(crate) type Control = Request<IgnoredAny>;
+
+/// The last successful request of each method, by the method's name.
+type LastRequests = BTreeMap<&'static str, Control>;
+
+/// The control that lets a node have any peer.
+fn allow_any_peer() -> Control {
+    requests::setallowedpeers(None).ignore_result()
+}
+
+/// Whether the node's last `setallowedpeers` had a list. Returns `None` if that is unknown.
+fn is_restricted(applied: &LastRequests) -> Option<bool> {
+    let unrestricted = allow_any_peer();
+    applied.get(unrestricted.method()).map(|last| *last != unrestricted)
+}
 
 /// The controls that the lab has sent to one node since that node started.
 #[derive(Default)]
 pub(crate) struct AppliedControls {
-    /// The parameters of the last successful call of each method.
-    params: Mutex<BTreeMap<&'static str, Value>>,
+    applied: Mutex<LastRequests>,
     /// The peers that the node had when the lab last began to restrict them.
     earlier_peers: Mutex<Vec<String>>,
 }
@@ -27,16 +41,17 @@ impl AppliedControls {
     /// Passes each control to `call`, unless its parameters are those of the last call.
     pub(super) fn update(
         &self,
-        controls: impl IntoIterator<Item = (&'static str, Value)>,
-        call: impl Fn(&str, Value) -> Result<(), LabError>,
+        controls: impl IntoIterator<Item = Control>,
+        call: impl Fn(&Control) -> Result<(), LabError>,
     ) -> Result<(), LabError> {
-        let mut applied = lock(&self.params);
-        for (method, params) in controls {
-            if applied.get(method) != Some(&params) {
+        let mut applied = lock(&self.applied);
+        for control in controls {
+            let method = control.method();
+            if applied.get(method) != Some(&control) {
                 // If the call times out, the node may have the old parameters or the new ones.
                 applied.remove(method);
-                call(method, params.clone())?;
-                applied.insert(method, params);
+                call(&control)?;
+                applied.insert(method, control);
             }
         }
         Ok(())
@@ -44,29 +59,29 @@ impl AppliedControls {
 
     /// Makes the next update send every control.
     pub(super) fn forget(&self) {
-        lock(&self.params).clear();
+        lock(&self.applied).clear();
     }
 
     /// Keeps the lab's list of allowed peers from expiring at an attached node, which is one that
     /// the lab has not started. If the list has expired already, forgets it, so that the next
     /// update sends it again.
     pub(super) fn renew_lease(&self, attached: Option<&RunningNode>) {
-        let mut applied = lock(&self.params);
-        let has_list = applied.get(SET_ALLOWED_PEERS).is_some_and(|params| params[0].is_array());
+        let mut applied = lock(&self.applied);
+        let has_list = is_restricted(&applied) == Some(true);
         let has_expired = has_list && attached.is_some_and(RunningNode::renew_lease);
         if has_expired {
-            applied.remove(SET_ALLOWED_PEERS);
+            applied.remove(allow_any_peer().method());
         }
     }
 
     /// Returns the IDs of the peers that an attached node had before the lab restricted it.
     pub(super) fn earlier_peers(&self, attached: Option<&RunningNode>) -> Vec<String> {
-        let last_params = lock(&self.params).get(SET_ALLOWED_PEERS).cloned();
+        let restricted = is_restricted(&lock(&self.applied));
         let mut earlier_peers = lock(&self.earlier_peers);
         // Read the peers again while the node is unrestricted. If the last call has been forgotten,
         // a restriction may still be in force, so keep any list that was read before.
-        let needs_refresh = match last_params {
-            Some(params) => params[0].is_null(),
+        let needs_refresh = match restricted {
+            Some(restricted) => !restricted,
             None => earlier_peers.is_empty(),
         };
         if needs_refresh && let Some(node) = attached {

@@ -11,15 +11,13 @@ use std::time::Duration;
 
 use quarry_core::primitives::{BlockHash, Txid};
 use quarry_node::NetworkDir;
-use quarry_rpc::results::{
-    GetBalances, GetMempoolInfo, GetMiningStatus, GetRawTransaction, MempoolAcceptEntry,
-};
+use quarry_rpc::requests::{self, Request};
+use quarry_rpc::results::{GetBalances, SubmitBlock};
 use quarry_rpc::{Client, ClientError, RpcError, code};
 use quarry_sim::error::LabError;
-use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
 
-use self::applied_controls::AppliedControls;
+use self::applied_controls::{AppliedControls, Control};
 use self::event_stream::EventStream;
 pub(super) use self::wallet_state::Balances;
 use self::wallet_state::WalletState;
@@ -67,13 +65,12 @@ impl NodeClient {
         let (_, peer_id) = address.rsplit_once("/p2p/")?;
 
         // A block that is mined before the saved mempool has been loaded would lack its payments.
-        let mempool: GetMempoolInfo =
-            rpc.get_within("getmempoolinfo", json!([]), RPC_TIMEOUT).ok()?;
+        let mempool = rpc.get_within(&requests::getmempoolinfo(), RPC_TIMEOUT).ok()?;
         if !mempool.loaded {
             return None;
         }
 
-        let miner = rpc.get_within::<GetMiningStatus>("getminingstatus", json!([]), RPC_TIMEOUT);
+        let miner = rpc.get_within(&requests::getminingstatus(), RPC_TIMEOUT);
         Some(Self {
             number,
             peer_id: peer_id.to_owned(),
@@ -114,9 +111,9 @@ impl NodeClient {
     /// Calls the control methods whose parameters differ from those of the last call.
     pub(super) fn send_controls(
         &self,
-        controls: impl IntoIterator<Item = (&'static str, Value)>,
+        controls: impl IntoIterator<Item = Control>,
     ) -> Result<(), LabError> {
-        self.controls.update(controls, |method, params| self.call(method, params))
+        self.controls.update(controls, |control| self.get(control).map(drop))
     }
 
     /// Makes the next [`Self::send_controls`] send every control.
@@ -139,35 +136,25 @@ impl NodeClient {
         self.events.open(self.explorer, RPC_TIMEOUT)
     }
 
-    /// Calls an RPC method whose result does not matter.
-    pub(super) fn call(&self, method: &str, params: Value) -> Result<(), LabError> {
-        self.get::<IgnoredAny>(method, params).map(drop)
-    }
-
     /// Calls an RPC method and deserializes its result.
-    pub(super) fn get<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        params: Value,
-    ) -> Result<T, LabError> {
-        self.get_within(method, params, RPC_TIMEOUT)
+    pub(super) fn get<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, LabError> {
+        self.get_within(request, RPC_TIMEOUT)
     }
 
     /// Like `get`, with another timeout.
     pub(super) fn get_within<T: DeserializeOwned>(
         &self,
-        method: &str,
-        params: Value,
+        request: &Request<T>,
         timeout: Duration,
     ) -> Result<T, LabError> {
         self.rpc
-            .get_within(method, params, timeout)
+            .get_within(request, timeout)
             .map_err(|source| LabError::Rpc { node: self.number, source: source.into() })
     }
 
     /// Returns the confirmed and the pending balance of the default wallet.
     pub(super) fn balances(&self) -> Result<Balances, LabError> {
-        match self.get("getbalances", json!([])) {
+        match self.get(&requests::getbalances()) {
             Ok(GetBalances { mine, .. }) => {
                 Ok(Balances { confirmed: mine.trusted.0, pending: mine.untrusted_pending.0 })
             }
@@ -179,7 +166,7 @@ impl NodeClient {
 
     /// Whether the node's chain or its mempool has a transaction.
     pub(super) fn has_transaction(&self, txid: Txid) -> Result<bool, LabError> {
-        match self.get::<GetRawTransaction>("getrawtransaction", json!([txid, 1])) {
+        match self.get(&requests::getrawtransaction_decoded(txid)) {
             // Without a block hash, it is in the mempool. Without confirmations, its block is
             // stale.
             Ok(tx) => Ok(tx.blockhash.is_none() || tx.confirmations > Some(0)),
@@ -190,14 +177,19 @@ impl NodeClient {
 
     /// Returns the reason for which the node's mempool would reject a transaction, if any.
     pub(super) fn reject_reason(&self, hex: &str) -> Result<Option<String>, LabError> {
-        let mut entries: Vec<MempoolAcceptEntry> =
-            self.get("testmempoolaccept", json!([[hex], 0]))?;
+        let mut entries = self.get(&requests::testmempoolaccept_any_fee(hex))?;
         Ok(entries.pop().and_then(|entry| entry.reject_reason))
     }
 
     /// Returns a block in hex, as `submitblock` takes it.
     pub(super) fn raw_block(&self, hash: BlockHash) -> Result<String, LabError> {
-        self.get("getblock", json!([hash, 0]))
+        self.get(&requests::getblock_hex(hash))
+    }
+
+    /// Submits a block in hex. Returns the BIP22 reason, unless the node has accepted the block.
+    pub(super) fn submit_block(&self, hex: &str) -> Result<Option<String>, LabError> {
+        let response = self.get(&requests::submitblock(hex))?;
+        Ok(response.map(|SubmitBlock(reason)| reason))
     }
 
     /// Returns the URL of the node's explorer, if it is on this machine. The dashboard relays the

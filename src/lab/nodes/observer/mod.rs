@@ -16,14 +16,11 @@ use quarry_core::primitives::{Amount, BlockHash, Txid, Work};
 use quarry_core::util::log;
 use quarry_core::util::sync::lock;
 use quarry_explorer::{StreamEvent, StreamRecord};
-use quarry_rpc::results::{
-    DecodedInput, DecodedTransaction, GetBlock, GetBlockchainInfo, GetRawTransaction, OutputValue,
-    PeerEntry,
-};
+use quarry_rpc::requests;
+use quarry_rpc::results::{DecodedInput, DecodedTransaction, GetBlock, OutputValue};
 use quarry_sim::error::LabError;
 use quarry_sim::model::event::{Event, Level, Output};
 use quarry_sim::model::log::Log;
-use serde_json::json;
 
 use self::connections::Connections;
 use self::recent::Recent;
@@ -241,8 +238,9 @@ impl Observer {
     fn log_mempool_changes(&self, client: &NodeClient) -> Result<(), LabError> {
         let node = client.number;
         let time = self.log.now();
-        let mut actual: HashSet<Txid> = client.get("getrawmempool", json!([]))?;
-        actual.retain(|txid| self.is_logged(*txid));
+        let txids = client.get(&requests::getrawmempool())?;
+        let actual: HashSet<Txid> =
+            txids.into_iter().filter(|txid| self.is_logged(*txid)).collect();
         let logged = lock(&self.mempools).get(&node).cloned().unwrap_or_default();
         for txid in logged.difference(&actual) {
             self.log_mempool(time, node, *txid, LOST);
@@ -255,13 +253,13 @@ impl Observer {
 
     /// Logs a node's tip, the blocks that lead to it, its mempool and its peers.
     fn log_state(&self, client: &NodeClient) -> Result<(), LabError> {
-        let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([]))?;
+        let chain = client.get(&requests::getblockchaininfo())?;
         let hash = chain.bestblockhash;
         self.log_history(client, hash)?;
         self.log_balance(client);
         self.log.push(Event::Tip { node: client.number, hash, height: chain.blocks });
         self.log_mempool_changes(client)?;
-        let peers: Vec<PeerEntry> = client.get("getpeerinfo", json!([]))?;
+        let peers = client.get(&requests::getpeerinfo())?;
         let peer_ids = peers.iter().map(|peer| peer.peerid.as_str()).collect();
         self.connections.set_peers(client, &peer_ids);
         Ok(())
@@ -276,7 +274,7 @@ impl Observer {
             && unknown.len() < MAX_HISTORY
             && self.blocks.get(hash).is_none()
         {
-            let block: GetBlock = client.get("getblock", json!([hash]))?;
+            let block = client.get(&requests::getblock(hash))?;
             next = block.header.previousblockhash;
             unknown.push((hash, block));
         }
@@ -299,7 +297,7 @@ impl Observer {
         time: f64,
     ) -> Result<(), LabError> {
         self.blocks.get_or_try(hash, || {
-            let block: GetBlock = client.get("getblock", json!([hash]))?;
+            let block = client.get(&requests::getblock(hash))?;
             let mut payments = Vec::new();
             // The first transaction is the coinbase.
             for &txid in block.tx.iter().skip(1) {
@@ -323,7 +321,7 @@ impl Observer {
         time: f64,
     ) -> Result<bool, LabError> {
         self.transactions.get_or_try(txid, || {
-            let tx: GetRawTransaction = client.get("getrawtransaction", json!([txid, 1, block]))?;
+            let tx = client.get(&requests::getrawtransaction_in_block(txid, block))?;
             let inputs = inputs(&tx.decoded);
             let outputs = self.outputs(&tx.decoded);
 

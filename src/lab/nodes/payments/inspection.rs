@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex};
 
 use quarry_core::primitives::{Amount, Block, BlockHash, Decode, Encode, Transaction, Txid};
 use quarry_core::util::sync::lock;
-use quarry_rpc::results::{GetBlockHeader, GetRawTransaction};
+use quarry_rpc::requests;
+use quarry_rpc::results::GetBlockHeader;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::event::Event;
 use quarry_sim::model::inspection::Forgery;
 use quarry_sim::model::payments::{History, InspectedNode, Inspector};
 use quarry_sim::model::values::NodeRef;
-use serde_json::json;
 
 use crate::nodes::client::{NodeClient, rejection};
 use crate::nodes::cluster::Cluster;
@@ -70,14 +70,14 @@ impl InspectedNode for RealNode<'_> {
 
     fn blocks_from(&self, txid: Txid, count: usize) -> Option<(u32, Vec<Block>)> {
         let node = &self.client;
-        let tx: GetRawTransaction = node.get("getrawtransaction", json!([txid, 1])).ok()?;
+        let tx = node.get(&requests::getrawtransaction_decoded(txid)).ok()?;
         let hash = tx.blockhash?;
         if tx.confirmations.unwrap_or(0) == 0 {
             return None;
         }
 
         let read = |hash: BlockHash| -> Option<(GetBlockHeader, Block)> {
-            let header = node.get("getblockheader", json!([hash])).ok()?;
+            let header = node.get(&requests::getblockheader(hash)).ok()?;
             let bytes = hex::decode(node.raw_block(hash).ok()?).ok()?;
             Some((header, Block::from_bytes(&bytes).ok()?))
         };
@@ -88,8 +88,7 @@ impl InspectedNode for RealNode<'_> {
 
     fn submit_transaction(&self, tx: &Transaction) -> Result<Option<String>, LabError> {
         let data = hex::encode(tx.to_bytes());
-        // The second parameter, 0, lifts the limit on the fee rate.
-        match self.client.get::<Txid>("sendrawtransaction", json!([data, 0])) {
+        match self.client.get(&requests::sendrawtransaction_any_fee(&data)) {
             Ok(_) => Ok(None),
             Err(error) => match rejection(&error) {
                 Some(rejection) => Ok(Some(rejection.message.clone())),
@@ -100,6 +99,6 @@ impl InspectedNode for RealNode<'_> {
 
     fn submit_block(&self, block: &Block) -> Result<Option<String>, LabError> {
         self.cluster.observer.credit_block(block.hash(), self.number());
-        self.client.get("submitblock", json!([hex::encode(block.to_bytes())]))
+        self.client.submit_block(&hex::encode(block.to_bytes()))
     }
 }

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools;
-use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_core::primitives::{Amount, Txid};
 use quarry_core::util::format;
-use quarry_rpc::results::GenerateBlock;
+use quarry_rpc::requests;
+use quarry_rpc::results::GetBlockCount;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::event::{Event, Level};
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::payments::total;
-use serde_json::json;
 
 use super::{selection, wallet_rpc};
 use crate::nodes::client::NodeClient;
@@ -53,7 +53,7 @@ impl<'a> Mining<'a> {
 
     /// Returns the subsidy of the block that would follow the node's tip.
     pub(super) fn next_subsidy(&self, client: &NodeClient) -> Result<Amount, LabError> {
-        let height: u32 = client.get("getblockcount", json!([]))?;
+        let GetBlockCount(height) = client.get(&requests::getblockcount())?;
         Ok(self.cluster.config.chain.subsidy_at(height + 1))
     }
 
@@ -109,10 +109,8 @@ impl<'a> Mining<'a> {
         client: &NodeClient,
         txids: &[Txid],
     ) -> Result<(), LabError> {
-        let mined: GenerateBlock = client.get(
-            "generateblock",
-            json!([wallet_rpc::register_address(self.cluster, client)?, txids]),
-        )?;
+        let address = wallet_rpc::register_address(self.cluster, client)?;
+        let mined = client.get(&requests::generateblock(&address, txids))?;
         self.cluster.log.push(Event::Funding { blocks: vec![mined.hash] });
         Ok(())
     }
@@ -173,13 +171,13 @@ impl<'a> Mining<'a> {
     /// rewards are mature.
     fn mine_rewards(&self, miners: &[(&NodeClient, String)]) -> Result<(), LabError> {
         let mut blocks = Vec::new();
-        let mut raw_blocks = Vec::new();
+        let mut raw_blocks: Vec<String> = Vec::new();
         for (node, address) in miners {
             // Each node gets the blocks of those before it at once, so that they do not compete.
             for block in &raw_blocks {
                 // This fails if a background miner has found a parent that the node lacks. If a
                 // reward is lost that way, the next attempt of `fund_before_split` mines another.
-                let _ = node.call("submitblock", json!([block]));
+                let _ = node.submit_block(block);
             }
             for hash in wallet_rpc::mine(node, 1, address)? {
                 raw_blocks.push(node.raw_block(hash)?);
@@ -225,9 +223,8 @@ impl<'a> Mining<'a> {
 
     /// Returns true if every running node has the same tip.
     fn has_one_tip(&self) -> bool {
-        let tips = for_each(&self.cluster.clients(), |node| {
-            node.get::<BlockHash>("getbestblockhash", json!([])).ok()
-        });
+        let tips =
+            for_each(&self.cluster.clients(), |node| node.get(&requests::getbestblockhash()).ok());
         tips.iter().all_equal()
     }
 
@@ -240,10 +237,10 @@ impl<'a> Mining<'a> {
     ) -> Result<(), LabError> {
         let address = wallet_rpc::register_address(self.cluster, sender)?;
         for _ in 0..self.maturity() {
-            let mined: GenerateBlock = sender.get("generateblock", json!([address, []]))?;
+            let mined = sender.get(&requests::generateblock(&address, &[]))?;
             let block = sender.raw_block(mined.hash)?;
             for node in others {
-                node.call("submitblock", json!([block]))?;
+                node.submit_block(&block)?;
             }
         }
         self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;

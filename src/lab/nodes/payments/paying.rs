@@ -5,12 +5,13 @@ use std::sync::Mutex;
 
 use quarry_core::primitives::Amount;
 use quarry_core::util::sync::lock;
+use quarry_rpc::requests;
+use quarry_rpc::results::SentTxid;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment, check_label};
 use quarry_sim::model::event::Event;
 use quarry_sim::model::payments::{Funding, History, SentPayment, with_fee};
 use quarry_sim::model::values::Coins;
-use serde_json::json;
 
 use super::mining::Mining;
 use super::selection::{ANY_CONFIRMATIONS, Selection, select, select_safest};
@@ -104,9 +105,9 @@ pub(crate) fn pay(
     let hex = wallet_rpc::sign(&funding, &sender, chain, &change_address, &destination, amount)?;
     approve(&SignedTransaction::new(hex.clone())?)?;
     let is_double_spend = payment.double_spend.is_some();
-    // The second parameter lifts the limit on the fee rate, because the user has chosen the fee.
-    let txid = relay
-        .get("sendrawtransaction", json!([hex, 0]))
+    // The fee rate has no limit, because the user has chosen the fee.
+    let SentTxid(txid) = relay
+        .get(&requests::sendrawtransaction_any_fee(&hex))
         .map_err(|error| rejection::explain(error, &relay, &hex, &funding, is_double_spend))?;
 
     let paid_fee = Amount::from_units(funding.fee).ok();

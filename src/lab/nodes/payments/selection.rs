@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quarry_core::primitives::Amount;
-use quarry_rpc::results::GetTxOut;
+use quarry_rpc::requests;
 use quarry_sim::error::LabError;
 use quarry_sim::model::payments::{Funding, Utxo, with_fee};
-use serde_json::json;
 
 use super::wallet_rpc;
 use crate::nodes::client::NodeClient;
@@ -77,9 +76,8 @@ pub(super) fn spendable_at_all<'c>(
 ) -> impl Iterator<Item = &'c Utxo> {
     let maturity = u64::from(cluster.config.chain.coinbase_maturity);
     let is_spendable_at = move |coin: &Utxo, node: &NodeClient| {
-        let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
         // If the call fails, the coin counts as unknown to that node.
-        let output: Option<GetTxOut> = node.get("gettxout", params).unwrap_or_default();
+        let output = node.get(&requests::gettxout(coin.outpoint)).unwrap_or_default();
         output.is_some_and(|output| !output.coinbase || output.confirmations >= maturity)
     };
     coins
@@ -100,7 +98,7 @@ pub(super) fn select(
     let coins = wallet_rpc::confirmed(sender, confirmations)?;
     let mut others = other_sides(reconciler, sender.number);
     others.truncate(MAX_SIDES);
-    others.retain(|node| node.rpc.call_within("uptime", json!([]), LOOKUP_TIMEOUT).is_ok());
+    others.retain(|node| node.rpc.get_within(&requests::uptime(), LOOKUP_TIMEOUT).is_ok());
     if !others.is_empty() {
         let shared = spendable_at_all(&reconciler.cluster, &coins, &others);
         let selection = select_first(shared.cloned().collect(), amount, fee);

@@ -7,10 +7,10 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash};
 use quarry_rpc::code;
-use quarry_rpc::results::{SignRawTransaction, UnspentEntry};
+use quarry_rpc::requests::{self, SpentOutput};
+use quarry_rpc::results::{GeneratedBlocks, ListAddresses, NewAddress, UnspentEntry};
 use quarry_sim::error::LabError;
 use quarry_sim::model::payments::{Funding, Utxo};
-use serde_json::json;
 
 use crate::nodes::client::{NodeClient, has_code};
 use crate::nodes::cluster::Cluster;
@@ -22,16 +22,16 @@ const MINING_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns the first address of a node's default wallet, and creates the wallet if necessary.
 pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {
-    let addresses: Vec<String> = match client.get("listaddresses", json!([])) {
+    let ListAddresses(addresses) = match client.get(&requests::listaddresses()) {
         Err(error) if has_code(&error, code::WALLET_NOT_FOUND) => {
-            client.call("createwallet", json!([""]))?;
-            client.get("listaddresses", json!([]))?
+            client.get(&requests::createwallet(""))?;
+            client.get(&requests::listaddresses())?
         }
         result => result?,
     };
     match addresses.into_iter().next() {
         Some(first) => Ok(first),
-        None => client.get("getnewaddress", json!([])),
+        None => client.get(&requests::getnewaddress()).map(|NewAddress(address)| address),
     }
 }
 
@@ -55,7 +55,9 @@ pub(crate) fn mine(
             "cannot mine {count} blocks at once: the limit is {MAX_BLOCKS}"
         )));
     }
-    client.get_within("generatetoaddress", json!([count, address]), MINING_TIMEOUT)
+    let request = requests::generatetoaddress(count, address);
+    let GeneratedBlocks(hashes) = client.get_within(&request, MINING_TIMEOUT)?;
+    Ok(hashes)
 }
 
 /// Returns the coins that a node's default wallet can spend: confirmed ones first, and then by the
@@ -66,7 +68,7 @@ pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
 
 /// Like [`spendable`], but only the coins that have this many confirmations.
 pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<Utxo>, LabError> {
-    let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([confirmations]))?;
+    let mut unspent = client.get(&requests::listunspent(confirmations))?;
     unspent.retain(|entry| entry.spendable);
     unspent.sort_by_key(|entry| {
         (entry.confirmations == 0, entry.origin, Reverse(entry.confirmations))
@@ -99,14 +101,14 @@ pub(super) fn sign(
     let prevouts: Vec<_> = funding
         .inputs
         .iter()
-        .map(|utxo| {
-            let OutPoint { txid, vout } = utxo.outpoint;
-            let amount = utxo.amount.to_string();
-            json!({ "txid": txid, "vout": vout, "scriptPubKey": utxo.script, "amount": amount })
+        .map(|utxo| SpentOutput {
+            outpoint: utxo.outpoint,
+            script_pubkey: &utxo.script,
+            amount: utxo.amount,
         })
         .collect();
-    let params = json!([hex::encode(tx.to_bytes()), prevouts]);
-    let signed: SignRawTransaction = sender.get("signrawtransactionwithwallet", params)?;
+    let request = requests::signrawtransactionwithwallet(&hex::encode(tx.to_bytes()), &prevouts);
+    let signed = sender.get(&request)?;
     if signed.complete {
         return Ok(signed.hex);
     }

@@ -6,11 +6,10 @@ use std::time::Duration;
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::{Address, SecretKey, sign_input};
 use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
-use quarry_rpc::results::{ScanTxOutSet, SpenderEntry};
+use quarry_rpc::requests;
 use quarry_sim::error::LabError;
 use quarry_sim::model::payments::{Utxo, size, total, unsigned};
 use quarry_sim::model::random::Random;
-use serde_json::json;
 
 use super::keys;
 use crate::nodes::client::NodeClient;
@@ -56,15 +55,12 @@ impl Wallet {
     /// Reads the confirmed coins that no mempool transaction spends.
     fn read_coins(&mut self, client: &NodeClient, maturity: u32) -> Result<(), LabError> {
         let coins = confirmed(client, &[self.address], maturity)?;
-        let outpoints: Vec<_> = coins
-            .iter()
-            .take(TRACKED_COINS)
-            .map(|coin| json!({ "txid": coin.outpoint.txid, "vout": coin.outpoint.vout }))
-            .collect();
-        let spenders: Vec<SpenderEntry> = if outpoints.is_empty() {
+        let outpoints: Vec<_> =
+            coins.iter().take(TRACKED_COINS).map(|coin| coin.outpoint).collect();
+        let spenders = if outpoints.is_empty() {
             Vec::new()
         } else {
-            client.get("gettxspendingprevout", json!([outpoints]))?
+            client.get(&requests::gettxspendingprevout(&outpoints))?
         };
         let unspent =
             coins.into_iter().zip(spenders).filter(|(_, spender)| spender.spendingtxid.is_none());
@@ -96,7 +92,7 @@ impl Wallet {
         for input in 0..inputs.len() {
             sign_input(&mut tx, input, &self.key);
         }
-        client.call("sendrawtransaction", json!([hex::encode(tx.to_bytes())]))?;
+        client.get(&requests::sendrawtransaction(&hex::encode(tx.to_bytes())))?;
         Ok(tx)
     }
 }
@@ -109,8 +105,7 @@ fn confirmed(
 ) -> Result<Vec<Utxo>, LabError> {
     let mut coins = Vec::new();
     for chunk in addresses.chunks(SCAN_LIMIT) {
-        let descriptors: Vec<_> = chunk.iter().map(|address| format!("addr({address})")).collect();
-        let scan: ScanTxOutSet = client.get("scantxoutset", json!(["start", descriptors]))?;
+        let scan = client.get(&requests::scantxoutset(chunk))?;
         for coin in scan.unspents {
             let is_mature = !coin.coinbase || coin.confirmations >= maturity.into();
             if is_mature {

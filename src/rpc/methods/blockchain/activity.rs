@@ -8,16 +8,21 @@ use quarry_core::primitives::{
     Amount, Coin, OutPoint, PubkeyHash, Script, Transaction, TxIn, TxOut, Txid,
 };
 use quarry_mempool::Pool;
-use serde_json::{Map, Value, json};
 
 use crate::error::{RpcError, code, db_read};
-use crate::json::amount::amount;
 use crate::json::core_types;
 use crate::json::scan_objects::{self, ScanObject};
+use crate::results::{
+    ActivityEvent, DecimalAmount, GetDescriptorActivity, ReceiveEvent, ScriptPubKey, SpendEvent,
+};
 use crate::schema::arguments::Arguments;
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required, wrap_in_place};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, JsonText, Kind, Method, RpcResult, optional, required,
+};
 
-pub(crate) static METHODS: &[Method] = &[Method {
+pub(crate) static METHODS: &[&AnyMethod] = &[&GETDESCRIPTORACTIVITY];
+
+pub(crate) const GETDESCRIPTORACTIVITY: Method<JsonText<GetDescriptorActivity>> = Method {
     name: "getdescriptoractivity",
     params: &[
         required(
@@ -33,17 +38,11 @@ pub(crate) static METHODS: &[Method] = &[Method {
         )
         .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
         optional("include_mempool", Kind::Boolean, "Include unconfirmed activity")
-            .with_default("true"),
+            .with_default(DefaultValue::Boolean(true)),
     ],
-    description: "Returns the spend and receive events of the given descriptors, in order of \
-        block height and then from the mempool.",
-    result: "{\"activity\": [{\"type\": \"spend\", \"amount\": n, \"blockhash\"?: \"hex\", \
-        \"height\"?: n, \"spend_txid\": \"hex\", \"spend_vin\": n, \"prevout_txid\": \"hex\", \
-        \"prevout_vout\": n, \"prevout_spk\": {...}}, {\"type\": \"receive\", \"amount\": n, \
-        \"blockhash\"?: \"hex\", \"height\"?: n, \"txid\": \"hex\", \"vout\": n, \
-        \"output_spk\": {...}}, ...]} (object)",
+    description: "Returns the spend and receive events of the given descriptors.",
     run: getdescriptoractivity,
-}];
+};
 
 /// The `block` argument for an event of a mempool transaction, which is in no block.
 const UNCONFIRMED: Option<&HeaderInfo> = None;
@@ -71,12 +70,16 @@ struct Activity {
     /// The addresses that the descriptors derive.
     addresses: Arc<HashSet<PubkeyHash>>,
     address_version: u8,
-    /// The events so far as serialized JSON objects, each followed by a comma. As `Value`s, they
-    /// would take ten times the memory.
-    events: String,
+    /// The JSON text of the result, up to the comma after the latest event. Keeping the events
+    /// themselves until the end would take more than twice the memory.
+    json: Vec<u8>,
 }
 
 impl Activity {
+    fn new(addresses: Arc<HashSet<PubkeyHash>>, address_version: u8) -> Self {
+        Self { addresses, address_version, json: br#"{"activity":["#.to_vec() }
+    }
+
     /// Records the events of an active-chain block.
     fn scan_block(&mut self, reader: &ChainReader, info: &HeaderInfo) -> Result<(), RpcError> {
         let block = db_read(reader.block(&info.hash))?
@@ -90,10 +93,10 @@ impl Activity {
             if !tx.is_coinbase() {
                 for (vin, input) in tx.inputs.iter().enumerate() {
                     let coin = spent.next().ok_or_else(not_in_chain)?;
-                    self.record_spend(Some(info), txid, vin, input, P2pkhOutput::from_coin(coin));
+                    self.record_spend(Some(info), txid, vin, input, P2pkhOutput::from_coin(coin))?;
                 }
             }
-            self.record_receives(Some(info), txid, tx);
+            self.record_receives(Some(info), txid, tx)?;
         }
         Ok(())
     }
@@ -125,10 +128,10 @@ impl Activity {
                 // The coin can be missing during block download: a new block has spent it, but the
                 // mempool has not yet processed that block. Such an input yields no event.
                 if let Some(prevout) = prevout {
-                    self.record_spend(UNCONFIRMED, *txid, vin, input, prevout);
+                    self.record_spend(UNCONFIRMED, *txid, vin, input, prevout)?;
                 }
             }
-            self.record_receives(UNCONFIRMED, *txid, tx);
+            self.record_receives(UNCONFIRMED, *txid, tx)?;
         }
         Ok(())
     }
@@ -141,22 +144,31 @@ impl Activity {
         vin: usize,
         input: &TxIn,
         prevout: P2pkhOutput,
-    ) {
+    ) -> Result<(), RpcError> {
         if !self.addresses.contains(&prevout.owner) {
-            return;
+            return Ok(());
         }
-        let mut event = common_fields("spend", prevout.value, block);
-        let mut put = |name: &str, value: Value| event.insert(name.to_owned(), value);
-        put("spend_txid", json!(txid));
-        put("spend_vin", json!(vin));
-        put("prevout_txid", json!(input.previous_output.txid));
-        put("prevout_vout", json!(input.previous_output.vout));
-        put("prevout_spk", self.script_pubkey(&prevout.owner));
-        self.events += &format!("{},", Value::Object(event));
+        let event = SpendEvent {
+            kind: "spend",
+            amount: DecimalAmount(prevout.value),
+            blockhash: block.map(|block| block.hash),
+            height: block.map(|block| block.height),
+            spend_txid: txid,
+            spend_vin: vin,
+            prevout_txid: input.previous_output.txid,
+            prevout_vout: input.previous_output.vout,
+            prevout_spk: self.script_pubkey(&prevout.owner),
+        };
+        self.record(&ActivityEvent::Spend(event))
     }
 
     /// Records a receive event for each matching output.
-    fn record_receives(&mut self, block: Option<&HeaderInfo>, txid: Txid, tx: &Transaction) {
+    fn record_receives(
+        &mut self,
+        block: Option<&HeaderInfo>,
+        txid: Txid,
+        tx: &Transaction,
+    ) -> Result<(), RpcError> {
         for (vout, output) in tx.outputs.iter().enumerate() {
             let Some(P2pkhOutput { value, owner }) = P2pkhOutput::from_output(output) else {
                 continue;
@@ -164,41 +176,42 @@ impl Activity {
             if !self.addresses.contains(&owner) {
                 continue;
             }
-            let mut event = common_fields("receive", value, block);
-            let mut put = |name: &str, value: Value| event.insert(name.to_owned(), value);
-            put("txid", json!(txid));
-            put("vout", json!(vout));
-            put("output_spk", self.script_pubkey(&owner));
-            self.events += &format!("{},", Value::Object(event));
+            let event = ReceiveEvent {
+                kind: "receive",
+                amount: DecimalAmount(value),
+                blockhash: block.map(|block| block.hash),
+                height: block.map(|block| block.height),
+                txid,
+                vout,
+                output_spk: self.script_pubkey(&owner),
+            };
+            self.record(&ActivityEvent::Receive(event))?;
         }
+        Ok(())
     }
 
-    fn script_pubkey(&self, owner: &PubkeyHash) -> Value {
-        json!(core_types::script_pubkey(&Script::p2pkh(owner), self.address_version))
+    fn record(&mut self, event: &ActivityEvent) -> Result<(), RpcError> {
+        serde_json::to_writer(&mut self.json, event).map_err(RpcError::internal)?;
+        self.json.push(b',');
+        Ok(())
     }
 
-    /// The serialized result of `getdescriptoractivity`.
-    fn into_json(mut self) -> String {
-        // Remove the comma after the last event.
-        self.events.pop();
-        wrap_in_place(r#"{"activity":["#, self.events, "]}")
+    fn script_pubkey(&self, owner: &PubkeyHash) -> ScriptPubKey {
+        core_types::script_pubkey(&Script::p2pkh(owner), self.address_version)
+    }
+
+    /// Completes the JSON text.
+    fn finish(mut self) -> RpcResult<JsonText<GetDescriptorActivity>> {
+        if self.json.ends_with(b",") {
+            self.json.pop();
+        }
+        self.json.extend_from_slice(b"]}");
+        String::from_utf8(self.json).map(JsonText::from_text).map_err(RpcError::internal)
     }
 }
 
-/// The fields common to spend and receive events.
-fn common_fields(kind: &str, value: Amount, block: Option<&HeaderInfo>) -> Map<String, Value> {
-    let mut event = Map::new();
-    event.insert("type".to_owned(), json!(kind));
-    event.insert("amount".to_owned(), amount(value));
-    if let Some(block) = block {
-        event.insert("blockhash".to_owned(), json!(block.hash));
-        event.insert("height".to_owned(), json!(block.height));
-    }
-    event
-}
-
-fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
-    let include_mempool = call.args.boolean("include_mempool").unwrap_or(true);
+fn getdescriptoractivity(call: &Call<'_>) -> RpcResult<JsonText<GetDescriptorActivity>> {
+    let include_mempool = call.args.boolean_or_default("include_mempool")?;
     let addresses = requested_addresses(call).map(Arc::new);
     let (unconfirmed, view) = match &addresses {
         Ok(addresses) if include_mempool => {
@@ -212,13 +225,13 @@ fn getdescriptoractivity(call: &Call<'_>) -> RpcResult {
     let addresses = addresses?;
 
     let address_version = call.context.spec().address_version;
-    let mut activity = Activity { addresses, address_version, events: String::new() };
+    let mut activity = Activity::new(addresses, address_version);
     for info in blocks.values() {
         call.check_cancelled()?;
         activity.scan_block(&view, info)?;
     }
     activity.scan_mempool(call, &view, &unconfirmed)?;
-    call.raw_result(activity.into_json())
+    activity.finish()
 }
 
 /// The addresses of the requested descriptors.

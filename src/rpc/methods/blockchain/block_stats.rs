@@ -1,10 +1,11 @@
 //! Per-block statistics for `getblockstats` (Bitcoin Core, `rpc/blockchain.cpp`).
 
-use quarry_core::primitives::{Block, Coin, Encode, Script, TxOut};
-use serde_json::{Map, Value, json};
+use quarry_chain::HeaderInfo;
+use quarry_core::primitives::{Amount, Block, Coin, Encode, Script, TxOut};
 
 use crate::json::core_types;
 use crate::json::core_types::WITNESS_SCALE_FACTOR;
+use crate::results::GetBlockStats;
 
 /// Bitcoin Core's `PER_UTXO_OVERHEAD` in bytes: outpoint, height and coinbase flag.
 const PER_UTXO_OVERHEAD: i64 = 41;
@@ -13,7 +14,7 @@ const PER_UTXO_OVERHEAD: i64 = 41;
 const PERCENTILES: [u64; 5] = [10, 25, 50, 75, 90];
 
 /// Size of a UTXO set entry whose output serializes to `output_size` bytes.
-pub(crate) fn utxo_bytes(output_size: usize) -> i64 {
+fn utxo_bytes(output_size: usize) -> i64 {
     PER_UTXO_OVERHEAD.saturating_add(i64::try_from(output_size).unwrap_or(i64::MAX))
 }
 
@@ -33,9 +34,13 @@ pub(crate) struct BlockStats {
     /// The number of outputs, including the coinbase's.
     outputs: usize,
     /// Net change in the number of UTXOs.
-    pub(crate) utxo_increase: i64,
+    utxo_increase: i64,
     /// Net change in the size of the UTXO set, in bytes.
-    pub(crate) utxo_bytes: i64,
+    utxo_bytes: i64,
+    /// The number of unspendable outputs. Only the genesis block can have one.
+    unspendable: i64,
+    /// The part of `utxo_bytes` that the unspendable outputs account for.
+    unspendable_bytes: i64,
 }
 
 impl BlockStats {
@@ -46,8 +51,13 @@ impl BlockStats {
         for tx in &block.transactions {
             stats.outputs += tx.outputs.len();
             for output in &tx.outputs {
+                let bytes = utxo_bytes(output.encoded_len());
                 stats.utxo_increase += 1;
-                stats.utxo_bytes += utxo_bytes(output.encoded_len());
+                stats.utxo_bytes += bytes;
+                if output.script_pubkey.as_p2pkh().is_none() {
+                    stats.unspendable += 1;
+                    stats.unspendable_bytes += bytes;
+                }
             }
             if tx.is_coinbase() {
                 continue;
@@ -80,49 +90,46 @@ impl BlockStats {
         remaining_coins.is_empty().then_some(stats)
     }
 
-    /// The members of the `getblockstats` result that follow from the transactions alone. For a
-    /// block with only a coinbase, the fee and size statistics are 0.
-    pub(crate) fn to_json(&self) -> Map<String, Value> {
+    /// The full result of `getblockstats` for the block that `info` describes.
+    pub(crate) fn to_result(&self, info: &HeaderInfo, subsidy: Amount) -> GetBlockStats {
         let count = u64::try_from(self.fees.len()).unwrap_or(u64::MAX);
         let total_fee: u64 = self.fees.iter().sum();
         let total_size: u64 = self.sizes.iter().sum();
         let average = |sum: u64, count: u64| sum.checked_div(count).unwrap_or(0);
-        let min_fee = self.fees.first().copied().unwrap_or(0);
-        let max_fee = self.fees.last().copied().unwrap_or(0);
-        let min_size = self.sizes.first().copied().unwrap_or(0);
-        let max_size = self.sizes.last().copied().unwrap_or(0);
-        let min_rate = self.rates.first().map_or(0, |(rate, _)| *rate);
-        let max_rate = self.rates.last().map_or(0, |(rate, _)| *rate);
-        let percentiles = PERCENTILES.map(|percent| self.percentile(percent, total_size));
-
-        let mut fields = Map::new();
-        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        put("avgfee", json!(average(total_fee, count)));
-        put("avgfeerate", json!(average(total_fee, total_size)));
-        put("avgtxsize", json!(average(total_size, count)));
-        put("feerate_percentiles", json!(percentiles));
-        put("ins", json!(self.inputs));
-        put("maxfee", json!(max_fee));
-        put("maxfeerate", json!(max_rate));
-        put("maxtxsize", json!(max_size));
-        put("medianfee", json!(median(&self.fees)));
-        put("mediantxsize", json!(median(&self.sizes)));
-        put("minfee", json!(min_fee));
-        put("minfeerate", json!(min_rate));
-        put("mintxsize", json!(min_size));
-        put("outs", json!(self.outputs));
-        for witness in ["swtotal_size", "swtotal_weight", "swtxs"] {
-            put(witness, json!(0));
+        GetBlockStats {
+            avgfee: average(total_fee, count),
+            avgfeerate: average(total_fee, total_size),
+            avgtxsize: average(total_size, count),
+            blockhash: info.hash,
+            feerate_percentiles: PERCENTILES.map(|percent| self.percentile(percent, total_size)),
+            height: info.height,
+            ins: self.inputs,
+            maxfee: self.fees.last().copied().unwrap_or(0),
+            maxfeerate: self.rates.last().map_or(0, |(rate, _)| *rate),
+            maxtxsize: self.sizes.last().copied().unwrap_or(0),
+            medianfee: median(&self.fees),
+            mediantime: info.median_time_past,
+            mediantxsize: median(&self.sizes),
+            minfee: self.fees.first().copied().unwrap_or(0),
+            minfeerate: self.rates.first().map_or(0, |(rate, _)| *rate),
+            mintxsize: self.sizes.first().copied().unwrap_or(0),
+            outs: self.outputs,
+            subsidy: subsidy.units(),
+            swtotal_size: 0,
+            swtotal_weight: 0,
+            swtxs: 0,
+            time: info.header.time,
+            total_out: self.total_out,
+            total_size,
+            total_weight: total_size.saturating_mul(WITNESS_SCALE_FACTOR as u64),
+            totalfee: total_fee,
+            // `count` excludes the coinbase.
+            txs: count + 1,
+            utxo_increase: self.utxo_increase,
+            utxo_increase_actual: self.utxo_increase - self.unspendable,
+            utxo_size_inc: self.utxo_bytes,
+            utxo_size_inc_actual: self.utxo_bytes - self.unspendable_bytes,
         }
-        put("total_out", json!(self.total_out));
-        put("total_size", json!(total_size));
-        put("total_weight", json!(total_size.saturating_mul(WITNESS_SCALE_FACTOR as u64)));
-        put("totalfee", json!(total_fee));
-        // `count` excludes the coinbase.
-        put("txs", json!(count + 1));
-        put("utxo_increase", json!(self.utxo_increase));
-        put("utxo_size_inc", json!(self.utxo_bytes));
-        fields
     }
 
     /// The fee rate at which the cheapest transactions make up `percent` of `total_size`.

@@ -1,14 +1,18 @@
 //! Block queries: `getblock`, `getblockheader`, `getblockstats` and `getchaintxstats`.
 
 use quarry_chain::{ChainReader, HeaderInfo, Tip};
-use quarry_core::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode, Transaction};
+use quarry_core::primitives::{Block, BlockHash, Decode, Transaction};
 use quarry_core::util::input::excerpt;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use super::block_stats::{BlockStats, utxo_bytes};
+use super::block_stats::BlockStats;
 use crate::error::{RpcError, code, db_read};
 use crate::json::core_types;
-use crate::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
+use crate::results::{GetBlockHeaderResult, GetBlockResult, GetBlockStats, GetChainTxStats};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, JsonText, Kind, Method, RpcResult, SAMPLE_BLOCK, optional,
+    required,
+};
 
 /// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
 const DEFAULT_WINDOW_SECONDS: u32 = 30 * 24 * 60 * 60;
@@ -16,86 +20,63 @@ const DEFAULT_WINDOW_SECONDS: u32 = 30 * 24 * 60 * 60;
 /// transaction's JSON is about ten times as large as its binary form.
 const JSON_BYTES_PER_BLOCK_BYTE: usize = 12;
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "getblock",
-        params: &[
-            required("blockhash", Kind::Text, "The block hash"),
-            optional(
-                "verbosity",
-                Kind::Verbosity,
-                "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded \
-                 transactions, 3 to add the prevout of each input",
-            )
-            .with_default("1")
-            .with_alias("verbose"),
-        ],
-        description: "Returns a block from the active chain or a fork.",
-        result: "\"hex\" (string) with verbosity 0\n{\"hash\": \"hex\", \"confirmations\": n \
-            (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
-            \"coinbase_tx\": {\"version\": n, \"locktime\": n, \"sequence\": n, \"coinbase\": \
-            \"hex\"}, \"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \
-            \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \"mediantime\": n, \"nonce\": \
-            n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \
-            \"hex\", \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} \
-            (object)",
-        run: getblock,
-    },
-    Method {
-        name: "getblockheader",
-        params: &[
-            required("blockhash", Kind::Text, "The block hash"),
-            optional("verbose", Kind::Boolean, "true for an object, false for hex-encoded data")
-                .with_default("true"),
-        ],
-        description: "Returns a block header from the active chain or a fork.",
-        result: "\"hex\" (string) if verbose is false\n{\"hash\": \"hex\", \"confirmations\": n \
-            (-1 if not on the active chain), \"height\": n, \"version\": n, \"versionHex\": \
-            \"hex\", \"merkleroot\": \"hex\", \"time\": n, \"mediantime\": n, \"nonce\": n, \
-            \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \"hex\", \
-            \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
-        run: getblockheader,
-    },
-    Method {
-        name: "getblockstats",
-        params: &[
-            required(
-                "hash_or_height",
-                Kind::IntegerOrText,
-                "The hash or height of a block on the active chain",
-            )
-            .with_example("0"),
-            optional("stats", Kind::List, "The statistics to return (default: all)"),
-        ],
-        description: "Returns statistics for a block. Amounts are in satoshis and fee rates in \
-            sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set \
-            changes.",
-        result: "{\"avgfee\"?: n, \"avgfeerate\"?: n, \"avgtxsize\"?: n, \"blockhash\"?: \
-            \"hex\", \"feerate_percentiles\"?: [n, ...] (10th, 25th, 50th, 75th, 90th by size), \
-            \"height\"?: n, \"ins\"?: n, \"maxfee\"?: n, \"maxfeerate\"?: n, \"maxtxsize\"?: n, \
-            \"medianfee\"?: n, \"mediantime\"?: n, \"mediantxsize\"?: n, \"minfee\"?: n, \
-            \"minfeerate\"?: n, \"mintxsize\"?: n, \"outs\"?: n, \"subsidy\"?: n, \
-            \"swtotal_size\"?: n, \"swtotal_weight\"?: n, \"swtxs\"?: n, \"time\"?: n, \
-            \"total_out\"?: n, \"total_size\"?: n, \"total_weight\"?: n, \"totalfee\"?: n, \
-            \"txs\"?: n, \"utxo_increase\"?: n, \"utxo_size_inc\"?: n, \
-            \"utxo_increase_actual\"?: n, \"utxo_size_inc_actual\"?: n} (object)",
-        run: getblockstats,
-    },
-    Method {
-        name: "getchaintxstats",
-        params: &[
-            optional("nblocks", Kind::Integer, "The window size in blocks (default: one month)"),
-            optional("blockhash", Kind::Text, "The last block of the window (default: the tip)")
-                .with_example(SAMPLE_BLOCK),
-        ],
-        description: "Returns the total number of transactions in the chain and their rate over \
-            a window of blocks.",
-        result: "{\"time\": n, \"txcount\": n, \"window_final_block_hash\": \"hex\", \
-            \"window_final_block_height\": n, \"window_block_count\": n, \"window_interval\"?: \
-            n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (per second)} (object)",
-        run: getchaintxstats,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] =
+    &[&GETBLOCK, &GETBLOCKHEADER, &GETBLOCKSTATS, &GETCHAINTXSTATS];
+
+pub(crate) const GETBLOCK: Method<JsonText<GetBlockResult>> = Method {
+    name: "getblock",
+    params: &[
+        required("blockhash", Kind::Text, "The block hash"),
+        optional(
+            "verbosity",
+            Kind::Verbosity,
+            "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded \
+             transactions, 3 to add the prevout of each input",
+        )
+        .with_default(DefaultValue::Integer(1))
+        .with_alias("verbose"),
+    ],
+    description: "Returns a block from the active chain or a fork.",
+    run: getblock,
+};
+
+pub(crate) const GETBLOCKHEADER: Method<GetBlockHeaderResult> = Method {
+    name: "getblockheader",
+    params: &[
+        required("blockhash", Kind::Text, "The block hash"),
+        optional("verbose", Kind::Boolean, "true for an object, false for hex-encoded data")
+            .with_default(DefaultValue::Boolean(true)),
+    ],
+    description: "Returns a block header from the active chain or a fork.",
+    run: getblockheader,
+};
+
+pub(crate) const GETBLOCKSTATS: Method<JsonText<GetBlockStats>> = Method {
+    name: "getblockstats",
+    params: &[
+        required(
+            "hash_or_height",
+            Kind::IntegerOrText,
+            "The hash or height of a block on the active chain",
+        )
+        .with_example("0"),
+        optional("stats", Kind::List, "The statistics to return (default: all)"),
+    ],
+    description: "Returns statistics for a block.",
+    run: getblockstats,
+};
+
+pub(crate) const GETCHAINTXSTATS: Method<GetChainTxStats> = Method {
+    name: "getchaintxstats",
+    params: &[
+        optional("nblocks", Kind::Integer, "The window size in blocks (default: one month)"),
+        optional("blockhash", Kind::Text, "The last block of the window (default: the tip)")
+            .with_example(SAMPLE_BLOCK),
+    ],
+    description: "Returns the total number of transactions in the chain and their rate over \
+        a window of blocks.",
+    run: getchaintxstats,
+};
 
 /// Looks up the header whose hash is in the argument `name`.
 pub(crate) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
@@ -108,23 +89,24 @@ fn header_in(reader: &ChainReader, call: &Call<'_>, name: &str) -> Result<Header
     reader.header_info(&hash).ok_or_else(|| RpcError::not_found("Block not found"))
 }
 
-fn getblockheader(call: &Call<'_>) -> RpcResult {
+fn getblockheader(call: &Call<'_>) -> RpcResult<GetBlockHeaderResult> {
     let reader = &call.context.view();
     let info = header_in(reader, call, "blockhash")?;
-    if call.args.boolean("verbose").unwrap_or(true) {
-        return Ok(json!(core_types::header(reader, &info, &reader.tip())));
+    if call.args.boolean_or_default("verbose")? {
+        let header = core_types::header(reader, &info, &reader.tip());
+        return Ok(GetBlockHeaderResult::Decoded(Box::new(header)));
     }
-    Ok(json!(hex::encode(info.header.to_array())))
+    Ok(GetBlockHeaderResult::Hex(hex::encode(info.header.to_array())))
 }
 
-fn getblock(call: &Call<'_>) -> RpcResult {
-    let verbosity = call.args.verbosity("verbosity", 1)?;
+fn getblock(call: &Call<'_>) -> RpcResult<JsonText<GetBlockResult>> {
+    let verbosity = call.args.verbosity("verbosity")?;
     let reader = &call.context.view();
     let info = header_in(reader, call, "blockhash")?;
     let hash = info.hash;
     let raw = db_read(reader.raw_block(&hash))?.ok_or_else(not_available)?;
     if verbosity == 0 {
-        return call.hex_result(&raw);
+        return Ok(JsonText::hex(&raw));
     }
 
     let block = db_read(Block::from_bytes(&raw))?;
@@ -132,7 +114,7 @@ fn getblock(call: &Call<'_>) -> RpcResult {
     let header = core_types::header(reader, &info, tip);
     if verbosity == 1 {
         let txids = block.transactions.iter().map(Transaction::txid).collect();
-        return call.typed_result(&core_types::block(header, &block, txids));
+        return JsonText::of(&GetBlockResult::WithTxids(core_types::block(header, &block, txids)));
     }
 
     // Only active-chain blocks have undo data, which fees and prevouts require.
@@ -142,14 +124,14 @@ fn getblock(call: &Call<'_>) -> RpcResult {
     let address_version = reader.spec().address_version;
     let decoded = core_types::block_transactions(&block, spent, with_prevouts, address_version);
     let result = core_types::block(header, &block, decoded);
-    call.sized_result(&result, JSON_BYTES_PER_BLOCK_BYTE * raw.len())
+    JsonText::of_view(&result, JSON_BYTES_PER_BLOCK_BYTE * raw.len())
 }
 
 fn not_available() -> RpcError {
     RpcError::new(code::MISC_ERROR, "Block not available (not fully downloaded)")
 }
 
-fn getblockstats(call: &Call<'_>) -> RpcResult {
+fn getblockstats(call: &Call<'_>) -> RpcResult<JsonText<GetBlockStats>> {
     let reader = &call.context.view();
     let info = block_by_hash_or_height(call, reader, &reader.tip())?;
     if !info.in_active_chain {
@@ -158,15 +140,20 @@ fn getblockstats(call: &Call<'_>) -> RpcResult {
     }
     let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
     let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
-    let stats = all_stats(&info, &block, &undo.spent, reader.spec().subsidy_at(info.height))?;
+    let stats = BlockStats::of(&block, &undo.spent).ok_or_else(|| {
+        RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block")
+    })?;
+    let result = stats.to_result(&info, reader.spec().subsidy_at(info.height));
     match call.args.list("stats") {
-        None | Some([]) => Ok(Value::Object(stats)),
-        Some(names) => select_stats(&stats, names),
+        None | Some([]) => JsonText::of(&result),
+        Some(names) => select_stats(&result, names),
     }
 }
 
-/// Returns only the statistics that `names` lists. Fails on an unknown name.
-fn select_stats(stats: &Map<String, Value>, names: &[Value]) -> RpcResult {
+/// Returns only the statistics that `names` lists, in that order and without duplicates. Fails on
+/// an unknown name.
+fn select_stats(stats: &GetBlockStats, names: &[Value]) -> RpcResult<JsonText<GetBlockStats>> {
+    let stats = serde_json::to_value(stats).map_err(RpcError::internal)?;
     let mut selected = Map::new();
     for name in names {
         let Some(name) = name.as_str() else {
@@ -180,7 +167,7 @@ fn select_stats(stats: &Map<String, Value>, names: &[Value]) -> RpcResult {
         };
         selected.insert(name.to_owned(), value.clone());
     }
-    Ok(Value::Object(selected))
+    JsonText::of_view(&selected, 0)
 }
 
 fn block_by_hash_or_height(
@@ -203,39 +190,7 @@ fn block_by_hash_or_height(
     })
 }
 
-/// The full result of `getblockstats`, with sorted keys. `spent` is the block's undo data.
-fn all_stats(
-    info: &HeaderInfo,
-    block: &Block,
-    spent: &[Coin],
-    subsidy: Amount,
-) -> Result<Map<String, Value>, RpcError> {
-    let stats = BlockStats::of(block, spent).ok_or_else(|| {
-        RpcError::new(code::DATABASE_ERROR, "database: undo data does not match the block")
-    })?;
-    let mut fields = stats.to_json();
-    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-    put("blockhash", json!(info.hash));
-    put("height", json!(info.height));
-    put("mediantime", json!(info.median_time_past));
-    put("subsidy", json!(subsidy.units()));
-    put("time", json!(info.header.time));
-
-    // The `_actual` values exclude unspendable outputs. Only the genesis block can have one.
-    let outputs = block.transactions.iter().flat_map(|tx| &tx.outputs);
-    let mut unspendable = 0;
-    let mut unspendable_bytes = 0;
-    for output in outputs.filter(|output| output.script_pubkey.as_p2pkh().is_none()) {
-        unspendable += 1;
-        unspendable_bytes += utxo_bytes(output.encoded_len());
-    }
-    put("utxo_increase_actual", json!(stats.utxo_increase - unspendable));
-    put("utxo_size_inc_actual", json!(stats.utxo_bytes - unspendable_bytes));
-    fields.sort_keys();
-    Ok(fields)
-}
-
-fn getchaintxstats(call: &Call<'_>) -> RpcResult {
+fn getchaintxstats(call: &Call<'_>) -> RpcResult<GetChainTxStats> {
     let reader = &call.context.view();
     let tip = &reader.tip();
     let last_hash = call.args.block_hash("blockhash")?.unwrap_or(tip.hash);
@@ -253,27 +208,26 @@ fn getchaintxstats(call: &Call<'_>) -> RpcResult {
 
     let before_window = reader.transactions_up_to(first_height);
     let total = reader.transactions_up_to(last.height);
-    let mut fields = json!({
-        "time": last.header.time,
-        "txcount": total,
-        "window_final_block_hash": last.hash,
-        "window_final_block_height": last.height,
-        "window_block_count": blocks,
-    });
-    if blocks > 0 {
-        let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
-        let count = total.saturating_sub(before_window);
-        fields["window_interval"] = json!(seconds);
-        fields["window_tx_count"] = json!(count);
-        if seconds > 0
-            && let Ok(seconds) = u32::try_from(seconds)
-            && let Ok(count) = u32::try_from(count)
-        {
-            let rate = f64::from(count) / f64::from(seconds);
-            fields["txrate"] = json!(rate);
-        }
-    }
-    Ok(fields)
+    let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
+    let count = total.saturating_sub(before_window);
+    let has_window = blocks > 0;
+    Ok(GetChainTxStats {
+        time: last.header.time,
+        txcount: total,
+        window_final_block_hash: last.hash,
+        window_final_block_height: last.height,
+        window_block_count: blocks,
+        window_interval: has_window.then_some(seconds),
+        window_tx_count: has_window.then_some(count),
+        txrate: rate_per_second(count, seconds),
+    })
+}
+
+/// The rate of `count` events in `seconds`; `None` if no time has passed, as in an empty window.
+fn rate_per_second(count: u64, seconds: i64) -> Option<f64> {
+    let count = u32::try_from(count).ok()?;
+    let seconds = u32::try_from(seconds).ok()?;
+    (seconds > 0).then(|| f64::from(count) / f64::from(seconds))
 }
 
 /// The size in blocks of the window that ends at `height`.

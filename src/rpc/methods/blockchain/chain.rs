@@ -7,169 +7,166 @@ use std::time::Duration;
 use quarry_chain::{Tip, TipStatus};
 use quarry_core::primitives::BlockHash;
 use quarry_network::SyncProgress;
-use serde_json::{Value, json};
 
 use super::blocks::known_header;
 use crate::error::{RpcError, code};
 use crate::json::core_types;
 use crate::json::core_types::difficulty;
 use crate::methods::network::warnings;
-use crate::results::GetBlockchainInfo;
+use crate::results::{
+    BlockId, ChainTipEntry, ChainTipStatus, Deployment, GetBlockCount, GetBlockHash,
+    GetBlockchainInfo, GetDeploymentInfo, GetDifficulty, OrderedMap, TipAfterWait,
+};
 use crate::schema::method::{
-    Call, Kind, Method, Param, RpcResult, SAMPLE_BLOCK, join_with_commas, optional, required,
-    wrap_in_place,
+    AnyMethod, Call, DefaultValue, Kind, Method, Param, RpcResult, SAMPLE_BLOCK, optional, required,
 };
 
 const TIMEOUT: Param =
     optional("timeout", Kind::Integer, "The time to wait in milliseconds, or 0 for no timeout")
-        .with_default("0");
+        .with_default(DefaultValue::Integer(0));
 
-const WAIT_RESULT: &str =
-    "{\"hash\": \"hex\", \"height\": n} (object) the current tip, also on timeout";
-
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "getbestblockhash",
-        params: &[],
-        description: "Returns the hash of the tip of the active chain.",
-        result: "\"hex\" (string) the block hash",
-        run: getbestblockhash,
-    },
-    Method {
-        name: "getblockchaininfo",
-        params: &[],
-        description: "Returns the state of the block chain. Quarry: `chainid` identifies the \
-            network, `sync` says why and how far the node is behind, and `conditions` lists what \
-            keeps it from working as usual.",
-        result: "{\"chain\": \"str\", \"chainid\": \"hex\", \"blocks\": n, \"headers\": n, \
-            \"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \
-            \"time\": n, \"mediantime\": n, \"verificationprogress\": n, \
-            \"initialblockdownload\": true|false, \"sync\": {\"state\": \"str\", \"height\": n, \
-            \"target\": n, \"connecting\": true|false, \"undelivered\": true|false}, \
-            \"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \
-            \"warnings\": [\"str\", ...], \"conditions\": [{\"name\": \"str\", \"cause\": \"str\", \
-            \"remedy\": \"str\"}, ...]} (object)",
-        run: getblockchaininfo,
-    },
-    Method {
-        name: "getblockcount",
-        params: &[],
-        description: "Returns the height of the active chain. The genesis block has height 0.",
-        result: "n (numeric) the height",
-        run: getblockcount,
-    },
-    Method {
-        name: "getblockhash",
-        params: &[required("height", Kind::Integer, "The block height")],
-        description: "Returns the hash of the active-chain block at the given height.",
-        result: "\"hex\" (string) the block hash",
-        run: getblockhash,
-    },
-    Method {
-        name: "getdeploymentinfo",
-        params: &[optional(
-            "blockhash",
-            Kind::Text,
-            "The block at which to report the deployments (default: the tip)",
-        )
-        .with_example(SAMPLE_BLOCK)],
-        description: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never \
-            active; the others are active from genesis.",
-        result: "{\"hash\": \"hex\", \"height\": n, \
-            \"deployments\": {\"<name>\": {\"type\": \"buried\", \"active\": true|false, \
-            \"height\"?: n}, ...}} (object)",
-        run: getdeploymentinfo,
-    },
-    Method {
-        name: "getdifficulty",
-        params: &[],
-        description: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's \
-            minimum difficulty.",
-        result: "n (numeric) the difficulty",
-        run: getdifficulty,
-    },
-    Method {
-        name: "getchaintips",
-        params: &[],
-        description: "Returns all known chain tips. The status is active, valid-fork, \
-            valid-headers (never fully validated, or not since reconsiderblock), headers-only or \
-            invalid.",
-        result: "[{\"height\": n, \"hash\": \"hex\", \"branchlen\": n, \"status\": \"str\"}, ...] \
-            (array)",
-        run: getchaintips,
-    },
-    Method {
-        name: "invalidateblock",
-        params: &[required("blockhash", Kind::Text, "The block hash")],
-        description: "Permanently marks a block as invalid, as if it violated a consensus rule.",
-        result: "null",
-        run: invalidateblock,
-    },
-    Method {
-        name: "preciousblock",
-        params: &[required("blockhash", Kind::Text, "The block hash")],
-        description: "Treats a block as if it had been received before all others with the same \
-            work. Quarry: the effect persists across restarts.",
-        result: "null",
-        run: preciousblock,
-    },
-    Method {
-        name: "reconsiderblock",
-        params: &[required("blockhash", Kind::Text, "The block hash")],
-        description: "Clears the invalid status of a block, its ancestors and its descendants. \
-            Reverses invalidateblock.",
-        result: "null",
-        run: reconsiderblock,
-    },
-    Method {
-        name: "waitforblock",
-        params: &[required("blockhash", Kind::Text, "The block hash"), TIMEOUT],
-        description: "Waits until the given block is the chain tip.",
-        result: WAIT_RESULT,
-        run: waitforblock,
-    },
-    Method {
-        name: "waitforblockheight",
-        params: &[
-            required("height", Kind::Integer, "The block height to wait for").with_example("0"),
-            TIMEOUT,
-        ],
-        description: "Waits until the chain reaches at least the given height.",
-        result: WAIT_RESULT,
-        run: waitforblockheight,
-    },
-    Method {
-        name: "waitfornewblock",
-        params: &[
-            TIMEOUT.with_example("1000"),
-            optional(
-                "current_tip",
-                Kind::Text,
-                "Wait until the tip differs from this hash (default: the current tip)",
-            ),
-        ],
-        description: "Waits until the chain tip changes.",
-        result: WAIT_RESULT,
-        run: waitfornewblock,
-    },
+pub(crate) static METHODS: &[&AnyMethod] = &[
+    &GETBESTBLOCKHASH,
+    &GETBLOCKCHAININFO,
+    &GETBLOCKCOUNT,
+    &GETBLOCKHASH,
+    &GETDEPLOYMENTINFO,
+    &GETDIFFICULTY,
+    &GETCHAINTIPS,
+    &INVALIDATEBLOCK,
+    &PRECIOUSBLOCK,
+    &RECONSIDERBLOCK,
+    &WAITFORBLOCK,
+    &WAITFORBLOCKHEIGHT,
+    &WAITFORNEWBLOCK,
 ];
 
-fn getbestblockhash(call: &Call<'_>) -> RpcResult {
-    Ok(json!(call.context.view().tip().hash))
+pub(crate) const GETBESTBLOCKHASH: Method<GetBlockHash> = Method {
+    name: "getbestblockhash",
+    params: &[],
+    description: "Returns the hash of the tip of the active chain.",
+    run: getbestblockhash,
+};
+
+pub(crate) const GETBLOCKCHAININFO: Method<GetBlockchainInfo> = Method {
+    name: "getblockchaininfo",
+    params: &[],
+    description: "Returns the state of the block chain.",
+    run: getblockchaininfo,
+};
+
+pub(crate) const GETBLOCKCOUNT: Method<GetBlockCount> = Method {
+    name: "getblockcount",
+    params: &[],
+    description: "Returns the height of the active chain. The genesis block has height 0.",
+    run: getblockcount,
+};
+
+pub(crate) const GETBLOCKHASH: Method<GetBlockHash> = Method {
+    name: "getblockhash",
+    params: &[required("height", Kind::Integer, "The block height")],
+    description: "Returns the hash of the active-chain block at the given height.",
+    run: getblockhash,
+};
+
+pub(crate) const GETDEPLOYMENTINFO: Method<GetDeploymentInfo> = Method {
+    name: "getdeploymentinfo",
+    params: &[optional(
+        "blockhash",
+        Kind::Text,
+        "The block at which to report the deployments (default: the tip)",
+    )
+    .with_example(SAMPLE_BLOCK)],
+    description: "Returns the state of Bitcoin's soft forks. Segwit and taproot are never \
+        active; the others are active from genesis.",
+    run: getdeploymentinfo,
+};
+
+pub(crate) const GETDIFFICULTY: Method<GetDifficulty> = Method {
+    name: "getdifficulty",
+    params: &[],
+    description: "Returns the proof-of-work difficulty of the tip as a multiple of Bitcoin's \
+        minimum difficulty.",
+    run: getdifficulty,
+};
+
+pub(crate) const GETCHAINTIPS: Method<Vec<ChainTipEntry>> = Method {
+    name: "getchaintips",
+    params: &[],
+    description: "Returns all known chain tips.",
+    run: getchaintips,
+};
+
+pub(crate) const INVALIDATEBLOCK: Method<()> = Method {
+    name: "invalidateblock",
+    params: &[required("blockhash", Kind::Text, "The block hash")],
+    description: "Permanently marks a block as invalid, as if it violated a consensus rule.",
+    run: invalidateblock,
+};
+
+pub(crate) const PRECIOUSBLOCK: Method<()> = Method {
+    name: "preciousblock",
+    params: &[required("blockhash", Kind::Text, "The block hash")],
+    description: "Treats a block as if it had been received before all others with the same \
+        work. Quarry: the effect persists across restarts.",
+    run: preciousblock,
+};
+
+pub(crate) const RECONSIDERBLOCK: Method<()> = Method {
+    name: "reconsiderblock",
+    params: &[required("blockhash", Kind::Text, "The block hash")],
+    description: "Clears the invalid status of a block, its ancestors and its descendants. \
+        Reverses invalidateblock.",
+    run: reconsiderblock,
+};
+
+pub(crate) const WAITFORBLOCK: Method<TipAfterWait> = Method {
+    name: "waitforblock",
+    params: &[required("blockhash", Kind::Text, "The block hash"), TIMEOUT],
+    description: "Waits until the given block is the chain tip.",
+    run: waitforblock,
+};
+
+pub(crate) const WAITFORBLOCKHEIGHT: Method<TipAfterWait> = Method {
+    name: "waitforblockheight",
+    params: &[
+        required("height", Kind::Integer, "The block height to wait for").with_example("0"),
+        TIMEOUT,
+    ],
+    description: "Waits until the chain reaches at least the given height.",
+    run: waitforblockheight,
+};
+
+pub(crate) const WAITFORNEWBLOCK: Method<TipAfterWait> = Method {
+    name: "waitfornewblock",
+    params: &[
+        TIMEOUT.with_example("1000"),
+        optional(
+            "current_tip",
+            Kind::Text,
+            "Wait until the tip differs from this hash (default: the current tip)",
+        ),
+    ],
+    description: "Waits until the chain tip changes.",
+    run: waitfornewblock,
+};
+
+fn getbestblockhash(call: &Call<'_>) -> RpcResult<GetBlockHash> {
+    Ok(GetBlockHash(call.context.view().tip().hash))
 }
 
-fn getblockcount(call: &Call<'_>) -> RpcResult {
-    Ok(json!(call.context.view().tip().height))
+fn getblockcount(call: &Call<'_>) -> RpcResult<GetBlockCount> {
+    Ok(GetBlockCount(call.context.view().tip().height))
 }
 
-fn getblockhash(call: &Call<'_>) -> RpcResult {
+fn getblockhash(call: &Call<'_>) -> RpcResult<GetBlockHash> {
     let height: i64 = call.args.required_integer("height")?;
     let hash = u32::try_from(height).ok().and_then(|height| call.context.view().hash_at(height));
     let hash = hash.ok_or_else(|| RpcError::invalid_parameter("Block height out of range"))?;
-    Ok(json!(hash))
+    Ok(GetBlockHash(hash))
 }
 
-fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
+fn getblockchaininfo(call: &Call<'_>) -> RpcResult<GetBlockchainInfo> {
     let reader = &call.context.view();
     let tip = reader.tip();
     let best_header = reader.best_header();
@@ -177,7 +174,7 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
     let sync = SyncProgress::with(network, reader);
     // The fraction of known headers whose blocks are connected. A height plus 1 counts genesis too.
     let share_of_headers = f64::from(tip.height + 1) / f64::from(best_header.height + 1);
-    Ok(json!(GetBlockchainInfo {
+    Ok(GetBlockchainInfo {
         chain: reader.spec().name.clone(),
         chainid: reader.spec().chain_id(),
         blocks: tip.height,
@@ -196,16 +193,16 @@ fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
         pruned: false,
         warnings: warnings(call.context),
         conditions: network.map_or_else(Vec::new, |network| network.conditions(reader)),
-    }))
+    })
 }
 
-fn getdifficulty(call: &Call<'_>) -> RpcResult {
-    Ok(json!(difficulty(call.context.view().tip().header.bits)))
+fn getdifficulty(call: &Call<'_>) -> RpcResult<GetDifficulty> {
+    Ok(GetDifficulty(difficulty(call.context.view().tip().header.bits)))
 }
 
 /// Reports the same deployments for every block: BIP34, BIP66, BIP65 and CSV (BIP68, BIP113) are
 /// active from genesis, and segwit and taproot never are.
-fn getdeploymentinfo(call: &Call<'_>) -> RpcResult {
+fn getdeploymentinfo(call: &Call<'_>) -> RpcResult<GetDeploymentInfo> {
     let tip = call.context.view().tip();
     let (hash, height) = match call.args.block_hash("blockhash")? {
         None => (tip.hash, tip.height),
@@ -214,57 +211,59 @@ fn getdeploymentinfo(call: &Call<'_>) -> RpcResult {
             (info.hash, info.height)
         }
     };
-    let buried = json!({ "type": "buried", "active": true, "height": 0 });
-    let never = json!({ "type": "buried", "active": false });
-    let deployments = json!({
-        "bip34": buried, "bip66": buried, "bip65": buried, "csv": buried,
-        "segwit": never, "taproot": never,
-    });
-    Ok(json!({ "hash": hash, "height": height, "deployments": deployments }))
+    let always = || Deployment { kind: "buried", active: true, height: Some(0) };
+    let never = || Deployment { kind: "buried", active: false, height: None };
+    let deployments = OrderedMap(vec![
+        ("bip34", always()),
+        ("bip66", always()),
+        ("bip65", always()),
+        ("csv", always()),
+        ("segwit", never()),
+        ("taproot", never()),
+    ]);
+    Ok(GetDeploymentInfo { hash, height, deployments })
 }
 
-fn getchaintips(call: &Call<'_>) -> RpcResult {
+fn getchaintips(call: &Call<'_>) -> RpcResult<Vec<ChainTipEntry>> {
     let tips = call.context.reader().tips();
-    // A chain with frequent forks has thousands of tips, so serialize them directly.
-    let rendered = join_with_commas(tips.into_iter().map(|tip| {
-        let height = tip.height;
-        let hash = tip.hash;
-        let length = tip.branch_len;
-        let status = status_name(tip.status);
-        format!(r#"{{"height":{height},"hash":"{hash}","branchlen":{length},"status":"{status}"}}"#)
-    }));
-    call.raw_result(wrap_in_place("[", rendered, "]"))
+    let entries = tips.into_iter().map(|tip| ChainTipEntry {
+        height: tip.height,
+        hash: tip.hash,
+        branchlen: tip.branch_len,
+        status: tip_status(tip.status),
+    });
+    Ok(entries.collect())
 }
 
-const fn status_name(status: TipStatus) -> &'static str {
+const fn tip_status(status: TipStatus) -> ChainTipStatus {
     match status {
-        TipStatus::Active => "active",
-        TipStatus::ValidFork => "valid-fork",
-        TipStatus::ValidHeaders => "valid-headers",
-        TipStatus::HeadersOnly => "headers-only",
-        TipStatus::Invalid => "invalid",
+        TipStatus::Active => ChainTipStatus::Active,
+        TipStatus::ValidFork => ChainTipStatus::ValidFork,
+        TipStatus::ValidHeaders => ChainTipStatus::ValidHeaders,
+        TipStatus::HeadersOnly => ChainTipStatus::HeadersOnly,
+        TipStatus::Invalid => ChainTipStatus::Invalid,
     }
 }
 
-fn invalidateblock(call: &Call<'_>) -> RpcResult {
+fn invalidateblock(call: &Call<'_>) -> RpcResult<()> {
     let info = known_header(call, "blockhash")?;
     if info.height == 0 {
         return Err(RpcError::invalid_parameter("The genesis block cannot be invalidated"));
     }
     call.context.chain.invalidate_block_blocking(info.hash)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn preciousblock(call: &Call<'_>) -> RpcResult {
+fn preciousblock(call: &Call<'_>) -> RpcResult<()> {
     let hash = known_header(call, "blockhash")?.hash;
     call.context.chain.prefer_block_blocking(hash)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn reconsiderblock(call: &Call<'_>) -> RpcResult {
+fn reconsiderblock(call: &Call<'_>) -> RpcResult<()> {
     let hash = known_header(call, "blockhash")?.hash;
     call.context.chain.reconsider_block_blocking(hash)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Total size of the database files in bytes. The figure is only informative, so a file that is
@@ -280,25 +279,25 @@ pub(crate) fn size_on_disk(dir: &Path) -> u64 {
         .sum()
 }
 
-fn waitfornewblock(call: &Call<'_>) -> RpcResult {
+fn waitfornewblock(call: &Call<'_>) -> RpcResult<TipAfterWait> {
     let given = call.args.block_hash("current_tip")?;
     let current_tip: BlockHash = given.unwrap_or_else(|| call.context.view().tip().hash);
     wait_for_tip(call, |tip| tip.hash != current_tip)
 }
 
-fn waitforblock(call: &Call<'_>) -> RpcResult {
+fn waitforblock(call: &Call<'_>) -> RpcResult<TipAfterWait> {
     let hash = call.args.required_block_hash("blockhash")?;
     wait_for_tip(call, |tip| tip.hash == hash)
 }
 
-fn waitforblockheight(call: &Call<'_>) -> RpcResult {
+fn waitforblockheight(call: &Call<'_>) -> RpcResult<TipAfterWait> {
     let height: i64 = call.args.required_integer("height")?;
     wait_for_tip(call, |tip| i64::from(tip.height) >= height)
 }
 
 /// Returns the tip once it satisfies `is_wanted` or the timeout expires.
-fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult {
-    let milliseconds: i64 = call.args.integer("timeout")?.unwrap_or(0);
+fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult<TipAfterWait> {
+    let milliseconds: i64 = call.args.integer_or_default("timeout")?;
     let milliseconds = u64::try_from(milliseconds)
         .map_err(|_| RpcError::new(code::MISC_ERROR, "Negative timeout"))?;
     let timeout = (milliseconds > 0).then(|| Duration::from_millis(milliseconds));
@@ -316,5 +315,5 @@ fn wait_for_tip(call: &Call<'_>, is_wanted: impl Fn(&Tip) -> bool) -> RpcResult 
         call.long_poll(|| call.wait(timeout, tip_is_wanted))?;
     }
     let tip = reader.view().tip();
-    Ok(json!({ "hash": tip.hash, "height": tip.height }))
+    Ok(TipAfterWait(BlockId { hash: tip.hash, height: tip.height }))
 }

@@ -6,14 +6,15 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Script};
 use quarry_core::util::input::excerpt;
 use quarry_wallet::Descriptor;
-use serde_json::{Value, json};
 
 use crate::error::{RpcError, code, db_read};
 use crate::json::scan_objects::{self, ScanObject, derive_hashes};
-use crate::results::{DecimalAmount, ScanTxOutSet, ScannedUtxo};
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::results::{DecimalAmount, ScanTxOutSet, ScanTxOutSetResult, ScannedUtxo};
+use crate::schema::method::{AnyMethod, Call, Kind, Method, RpcResult, optional, required};
 
-pub(crate) static METHODS: &[Method] = &[Method {
+pub(crate) static METHODS: &[&AnyMethod] = &[&SCANTXOUTSET];
+
+pub(crate) const SCANTXOUTSET: Method<ScanTxOutSetResult> = Method {
     name: "scantxoutset",
     params: &[
         required(
@@ -33,19 +34,14 @@ pub(crate) static METHODS: &[Method] = &[Method {
         .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
     ],
     description: "Returns the UTXOs that match the given descriptors. The mempool is ignored.",
-    result: "{\"success\": true|false, \"txouts\": n (size of the UTXO set), \"height\": n, \
-        \"bestblock\": \"hex\", \"unspents\": [{\"txid\": \"hex\", \"vout\": n, \
-        \"scriptPubKey\": \"hex\", \"desc\": \"str\", \"amount\": n, \"coinbase\": true|false, \
-        \"height\": n, \"blockhash\": \"hex\", \"confirmations\": n}, ...], \"total_amount\": \
-        n} (object), or true|false for \"abort\", or null for \"status\"",
     run: scantxoutset,
-}];
+};
 
-fn scantxoutset(call: &Call<'_>) -> RpcResult {
+fn scantxoutset(call: &Call<'_>) -> RpcResult<ScanTxOutSetResult> {
     match call.args.required_text("action")? {
-        "status" => Ok(Value::Null),
-        "abort" => Ok(json!(false)),
-        "start" => start(call),
+        "status" => Ok(ScanTxOutSetResult::Status(())),
+        "abort" => Ok(ScanTxOutSetResult::Abort(false)),
+        "start" => start(call).map(ScanTxOutSetResult::Start),
         other => {
             let other = excerpt(other);
             Err(RpcError::invalid_parameter(format!("Invalid action '{other}'")))
@@ -53,7 +49,7 @@ fn scantxoutset(call: &Call<'_>) -> RpcResult {
     }
 }
 
-fn start(call: &Call<'_>) -> RpcResult {
+fn start(call: &Call<'_>) -> RpcResult<ScanTxOutSet> {
     let objects = call.args.list("scanobjects").ok_or_else(|| {
         RpcError::new(code::MISC_ERROR, "scanobjects argument is required for the start action")
     })?;
@@ -95,7 +91,7 @@ fn start(call: &Call<'_>) -> RpcResult {
     }
 
     let total = Amount::checked_sum(coins.iter().map(|(_, coin)| coin.value));
-    call.typed_result(&ScanTxOutSet {
+    Ok(ScanTxOutSet {
         success: true,
         txouts: utxo_count,
         height: tip.height,

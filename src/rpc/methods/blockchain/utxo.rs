@@ -8,83 +8,78 @@ use quarry_core::primitives::{
 };
 use quarry_core::util::input::excerpt;
 use quarry_mempool::Pool;
-use serde_json::{Map, Value, json};
 
 use super::utxo_digest::{SetDigest, SetHash};
 use crate::error::{RpcError, code, db_read};
-use crate::json::amount::{amount, capped_amount};
+use crate::json::amount::capped_amount;
 use crate::json::core_types;
-use crate::results::{DecimalAmount, GetTxOut};
+use crate::results::{DecimalAmount, GetTxOut, GetTxOutProof, GetTxOutSetInfo, VerifyTxOutProof};
 use crate::schema::arguments::Arguments;
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, RpcResult, optional, required,
+};
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "gettxout",
-        params: &[
-            required("txid", Kind::Text, "The transaction id"),
-            required("n", Kind::Integer, "The output index").with_example("0"),
-            optional(
-                "include_mempool",
-                Kind::Boolean,
-                "Include outputs created by mempool transactions, and exclude outputs spent by \
-                 them",
-            )
-            .with_default("true"),
-        ],
-        description: "Returns details of an unspent transaction output.",
-        result: "null if the output is spent or unknown\n{\"bestblock\": \"hex\", \
-            \"confirmations\": n, \"value\": n, \"scriptPubKey\": {...}, \"coinbase\": \
-            true|false} (object)",
-        run: gettxout,
-    },
-    Method {
-        name: "gettxoutproof",
-        params: &[
-            required("txids", Kind::List, "The transaction ids").with_example(
-                r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#,
-            ),
-            optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
-        ],
-        description: "Returns a Merkle proof that the given transactions are included in one \
-            block.",
-        result: "\"hex\" (string) the proof",
-        run: gettxoutproof,
-    },
-    Method {
-        name: "gettxoutsetinfo",
-        params: &[
-            optional(
-                "hash_type",
-                Kind::Text,
-                "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". \
-                 Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or \
-                 minutes for 100 million",
-            )
-            .with_default(r#""hash_serialized_3""#),
-            optional(
-                "hash_or_height",
-                Kind::IntegerOrText,
-                "Not supported: only the UTXO set at the tip is available",
-            ),
-            optional("use_index", Kind::Boolean, "Ignored").with_default("true"),
-        ],
-        description: "Returns statistics about the UTXO set. Scans the entire set. Quarry: \
-            `accumulator` is the incrementally updated digest that `quarry verify-chain` checks \
-            against the set.",
-        result: "{\"height\": n, \"bestblock\": \"hex\", \"txouts\": n, \"bogosize\": n, \
-            \"hash_serialized_3\"?: \"hex\", \"muhash\"?: \"hex\", \"total_amount\": n, \
-            \"transactions\": n, \"disk_size\": n, \"accumulator\": \"hex\"} (object)",
-        run: gettxoutsetinfo,
-    },
-    Method {
-        name: "verifytxoutproof",
-        params: &[required("proof", Kind::Text, "The hex-encoded proof").with_example("\"00\"")],
-        description: "Verifies a proof from gettxoutproof against the active chain.",
-        result: "[\"txid\", ...] (array) the proven transactions; empty if the proof is invalid",
-        run: verifytxoutproof,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] =
+    &[&GETTXOUT, &GETTXOUTPROOF, &GETTXOUTSETINFO, &VERIFYTXOUTPROOF];
+
+pub(crate) const GETTXOUT: Method<Option<GetTxOut>> = Method {
+    name: "gettxout",
+    params: &[
+        required("txid", Kind::Text, "The transaction id"),
+        required("n", Kind::Integer, "The output index").with_example("0"),
+        optional(
+            "include_mempool",
+            Kind::Boolean,
+            "Include outputs created by mempool transactions, and exclude outputs spent by \
+             them",
+        )
+        .with_default(DefaultValue::Boolean(true)),
+    ],
+    description: "Returns details of an unspent transaction output.",
+    run: gettxout,
+};
+
+pub(crate) const GETTXOUTPROOF: Method<GetTxOutProof> = Method {
+    name: "gettxoutproof",
+    params: &[
+        required("txids", Kind::List, "The transaction ids").with_example(
+            r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#,
+        ),
+        optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
+    ],
+    description: "Returns a Merkle proof that the given transactions are included in one \
+        block.",
+    run: gettxoutproof,
+};
+
+pub(crate) const GETTXOUTSETINFO: Method<GetTxOutSetInfo> = Method {
+    name: "gettxoutsetinfo",
+    params: &[
+        optional(
+            "hash_type",
+            Kind::Text,
+            "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". \
+             Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or \
+             minutes for 100 million",
+        )
+        .with_default(DefaultValue::Text("hash_serialized_3")),
+        optional(
+            "hash_or_height",
+            Kind::IntegerOrText,
+            "Not supported: only the UTXO set at the tip is available",
+        ),
+        optional("use_index", Kind::Boolean, "Ignored").with_default(DefaultValue::Boolean(true)),
+    ],
+    description: "Returns statistics about the UTXO set. Scans the entire set.",
+    run: gettxoutsetinfo,
+};
+
+pub(crate) const VERIFYTXOUTPROOF: Method<VerifyTxOutProof> = Method {
+    name: "verifytxoutproof",
+    params: &[required("proof", Kind::Text, "The hex-encoded proof").with_example("\"00\"")],
+    description: "Verifies a proof from gettxoutproof against the active chain.",
+    run: verifytxoutproof,
+};
 
 /// What the mempool knows about an outpoint.
 #[derive(Default)]
@@ -105,18 +100,18 @@ impl MempoolLookup {
 }
 
 /// Looks for the output in the mempool, unless the call excludes it, and then in the UTXO set.
-fn gettxout(call: &Call<'_>) -> RpcResult {
+fn gettxout(call: &Call<'_>) -> RpcResult<Option<GetTxOut>> {
     let txid = call.args.required_txid("txid")?;
     let vout: u32 = call.args.required_integer("n")?;
     let outpoint = OutPoint { txid, vout };
-    let include_mempool = call.args.boolean("include_mempool").unwrap_or(true);
+    let include_mempool = call.args.boolean_or_default("include_mempool")?;
     let (in_mempool, reader) = if include_mempool {
         call.context.mempool_and_view(move |pool| MempoolLookup::of(pool, &outpoint))?
     } else {
         (MempoolLookup::default(), call.context.view())
     };
     if in_mempool.is_spent {
-        return Ok(Value::Null);
+        return Ok(None);
     }
 
     let tip = reader.tip();
@@ -124,7 +119,7 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
     if let Some(tx) = &in_mempool.creator
         && let Some(output) = tx.outputs.get(vout as usize)
     {
-        return Ok(json!(GetTxOut {
+        return Ok(Some(GetTxOut {
             bestblock: tip.hash,
             confirmations: 0,
             // The mempool has validated the amount, so the fallback is never used.
@@ -136,10 +131,10 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
 
     // `coins` returns one `Option` for each outpoint, which is `None` unless the coin is unspent.
     let Some(coin) = db_read(reader.coins(&[outpoint]))?.pop().flatten() else {
-        return Ok(Value::Null);
+        return Ok(None);
     };
     let script = Script::p2pkh(&coin.pubkey_hash);
-    Ok(json!(GetTxOut {
+    Ok(Some(GetTxOut {
         bestblock: tip.hash,
         confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
         value: DecimalAmount(coin.value),
@@ -148,8 +143,8 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
-    let hash_type = call.args.text("hash_type").unwrap_or("hash_serialized_3");
+fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult<GetTxOutSetInfo> {
+    let hash_type = call.args.text_or_default("hash_type")?;
     let hash = SetHash::named(hash_type).ok_or_else(|| {
         let hash_type = excerpt(hash_type);
         RpcError::invalid_parameter(format!(
@@ -171,24 +166,24 @@ fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
         digest.add(&outpoint, &coin);
     }
 
-    let mut fields = Map::new();
-    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-    put("height", json!(stats.height));
-    put("bestblock", json!(stats.tip));
-    put("txouts", json!(stats.coins));
-    put("bogosize", json!(digest.bogosize));
+    let bogosize = digest.bogosize;
     let transactions = digest.transactions;
-    if let Some((name, hash)) = digest.hash() {
-        put(name, json!(hash));
-    }
-    put("total_amount", amount(capped_amount(stats.total)));
-    put("transactions", json!(transactions));
-    put("disk_size", json!(super::chain::size_on_disk(&call.context.database)));
-    put("accumulator", json!(stats.accumulator.to_hex()));
-    Ok(Value::Object(fields))
+    let hashes = digest.finish();
+    Ok(GetTxOutSetInfo {
+        height: stats.height,
+        bestblock: stats.tip,
+        txouts: stats.coins,
+        bogosize,
+        hash_serialized_3: hashes.serialized,
+        muhash: hashes.muhash,
+        total_amount: DecimalAmount(capped_amount(stats.total)),
+        transactions,
+        disk_size: super::chain::size_on_disk(&call.context.database),
+        accumulator: stats.accumulator.to_hex(),
+    })
 }
 
-fn gettxoutproof(call: &Call<'_>) -> RpcResult {
+fn gettxoutproof(call: &Call<'_>) -> RpcResult<GetTxOutProof> {
     let mut wanted = BTreeSet::new();
     for value in call.args.list("txids").unwrap_or_default() {
         let txid = Arguments::txid_in("txid", value)?;
@@ -223,17 +218,17 @@ fn gettxoutproof(call: &Call<'_>) -> RpcResult {
         ));
     }
     let proof = MerkleProof::new(block.header, &txids, |txid| wanted.contains(txid));
-    Ok(json!(hex::encode(proof.to_bytes())))
+    Ok(GetTxOutProof(hex::encode(proof.to_bytes())))
 }
 
-fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
+fn verifytxoutproof(call: &Call<'_>) -> RpcResult<VerifyTxOutProof> {
     let bytes = call.args.required_hex("proof", "Proof decode failed")?;
     let proof = MerkleProof::from_bytes(&bytes).map_err(|error| {
         let message = format!("Proof decode failed ({error})");
         RpcError::new(code::DESERIALIZATION_ERROR, message)
     })?;
     let Some(proven) = proof.txids() else {
-        return Ok(json!([]));
+        return Ok(VerifyTxOutProof(Vec::new()));
     };
     let info = call
         .context
@@ -242,5 +237,8 @@ fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
         .filter(|info| info.in_active_chain)
         .ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
     // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).
-    if info.tx_count == Some(proof.count) { Ok(json!(proven)) } else { Ok(json!([])) }
+    if info.tx_count != Some(proof.count) {
+        return Ok(VerifyTxOutProof(Vec::new()));
+    }
+    Ok(VerifyTxOutProof(proven))
 }

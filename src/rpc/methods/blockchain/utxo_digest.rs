@@ -47,6 +47,13 @@ impl SetHash {
     }
 }
 
+/// The finished hashes, of which only the requested one is set. Their type is `BlockHash` only so
+/// that they are displayed byte-reversed, as in Bitcoin Core.
+pub(crate) struct FinishedHashes {
+    pub(crate) serialized: Option<BlockHash>,
+    pub(crate) muhash: Option<BlockHash>,
+}
+
 /// Accumulates the hash and totals. Coins must be added in outpoint order.
 pub(crate) struct SetDigest {
     hash: SetHash,
@@ -73,16 +80,18 @@ impl SetDigest {
         self.hash.add(outpoint, coin, script_pubkey);
     }
 
-    /// Finishes the hash, and returns it with its key in the result; `None` if no hash was
-    /// requested. The type is `BlockHash` only so that it is displayed byte-reversed, as in Bitcoin
-    /// Core.
-    pub(crate) fn hash(self) -> Option<(&'static str, BlockHash)> {
-        let (name, hash) = match self.hash {
-            SetHash::Serialized(hasher) => ("hash_serialized_3", sha256(&hasher.finalize())),
-            SetHash::MuHash(hash) => ("muhash", hash.finish()),
-            SetHash::None => return None,
-        };
-        Some((name, BlockHash::from_bytes(hash)))
+    pub(crate) fn finish(self) -> FinishedHashes {
+        match self.hash {
+            SetHash::Serialized(hasher) => {
+                let hash = BlockHash::from_bytes(sha256(&hasher.finalize()));
+                FinishedHashes { serialized: Some(hash), muhash: None }
+            }
+            SetHash::MuHash(hasher) => {
+                let hash = BlockHash::from_bytes(hasher.finish());
+                FinishedHashes { serialized: None, muhash: Some(hash) }
+            }
+            SetHash::None => FinishedHashes { serialized: None, muhash: None },
+        }
     }
 }
 
@@ -117,7 +126,9 @@ mod tests {
             digest
         };
         let hash = |name: &str, coins: &[(OutPoint, Coin)]| {
-            digest(name, coins).hash().map(|(_, hash)| hash.to_string())
+            let FinishedHashes { serialized, muhash } = digest(name, coins).finish();
+            assert_eq!(muhash.is_some(), name == "muhash");
+            serialized.or(muhash).map(|hash| hash.to_string())
         };
         assert_eq!(
             hash("hash_serialized_3", &[first, second]).as_deref(),

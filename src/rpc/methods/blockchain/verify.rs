@@ -10,12 +10,12 @@ use quarry_core::consensus::{
 };
 use quarry_core::primitives::{BlockUndo, Coin, OutPoint, Txid};
 use quarry_core::util::log;
-use serde_json::json;
 
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::results::VerifyChain;
+use crate::schema::method::{AnyMethod, Call, DefaultValue, Kind, Method, RpcResult, optional};
 
 /// Default number of blocks to check (Bitcoin Core, `DEFAULT_CHECKBLOCKS`).
-const DEFAULT_BLOCKS: u32 = 6;
+const DEFAULT_BLOCKS: i64 = 6;
 
 // The lowest `checklevel` that includes each check.
 const CONTEXT_FREE_LEVEL: i64 = 1;
@@ -23,7 +23,9 @@ const UNDO_DATA_LEVEL: i64 = 2;
 const CONTEXTUAL_LEVEL: i64 = 3;
 const SIGNATURE_LEVEL: i64 = 4;
 
-pub(crate) static METHODS: &[Method] = &[Method {
+pub(crate) static METHODS: &[&AnyMethod] = &[&VERIFYCHAIN];
+
+pub(crate) const VERIFYCHAIN: Method<VerifyChain> = Method {
     name: "verifychain",
     params: &[
         optional(
@@ -33,23 +35,22 @@ pub(crate) static METHODS: &[Method] = &[Method {
              blocks; 1: context-free checks; 2: read the undo data; 3: contextual checks and \
              reconnection against the undo data; 4: signatures",
         )
-        .with_default("3"),
+        .with_default(DefaultValue::Integer(CONTEXTUAL_LEVEL)),
         optional(
             "nblocks",
             Kind::Integer,
             "The number of most recent blocks to check, or 0 for all",
         )
-        .with_default("6"),
+        .with_default(DefaultValue::Integer(DEFAULT_BLOCKS)),
     ],
     description: "Revalidates the most recent blocks of the active chain. For a full database \
         check, stop the node and run `quarry verify-chain`.",
-    result: "true|false whether verification succeeded; failures are detailed in the node's log",
     run: verifychain,
-}];
+};
 
-fn verifychain(call: &Call<'_>) -> RpcResult {
-    let level: i64 = call.args.integer("checklevel")?.unwrap_or(CONTEXTUAL_LEVEL);
-    let requested: i64 = call.args.integer("nblocks")?.unwrap_or(DEFAULT_BLOCKS.into());
+fn verifychain(call: &Call<'_>) -> RpcResult<VerifyChain> {
+    let level: i64 = call.args.integer_or_default("checklevel")?;
+    let requested: i64 = call.args.integer_or_default("nblocks")?;
     let reader = &call.context.view();
     let tip_height = reader.tip().height;
     // A count of 0, or one that is negative or huge, selects all blocks except the genesis block.
@@ -62,10 +63,10 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
         if let Err(error) = verify(reader, height, level) {
             let reason = error.to_string();
             log::error!(height, reason, "verifychain: block failed verification");
-            return Ok(json!(false));
+            return Ok(VerifyChain(false));
         }
     }
-    Ok(json!(true))
+    Ok(VerifyChain(true))
 }
 
 /// Checks the active-chain block at `height` as thoroughly as the `checklevel` `level` demands. The

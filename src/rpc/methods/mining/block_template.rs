@@ -4,7 +4,7 @@
 //! Core, `mintime` and `maxtime` therefore bound the timestamps for which `bits` is valid, and
 //! `expires` says when to request a new template.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,16 +15,16 @@ use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Txid};
 use quarry_miner::{
     CoinbaseReserve, Template, build_template_with_reserve_blocking, external_fee_interval,
 };
-use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use tokio::time::sleep;
 
 use super::{EMPTY_BLOCK, decode_prefix};
 use crate::context::RpcContext;
 use crate::error::{RpcError, code, db_read};
 use crate::json::core_types::{self, WITNESS_SCALE_FACTOR};
+use crate::results::{GetBlockTemplate, GetBlockTemplateResult, TemplateEntry};
 use crate::schema::arguments::HASH_HEX_LEN;
-use crate::schema::method::{Call, RpcResult};
+use crate::schema::method::{Call, JsonText, RpcResult};
 
 /// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
@@ -33,55 +33,17 @@ const EXPIRY_SECONDS: u64 = 120;
 /// Buffer space in the response for the fields of a transaction besides its `data`.
 const OTHER_FIELDS_BYTES: usize = 256;
 
-/// The result of `getblocktemplate`. BIP22 and BIP23 define the fields.
-#[derive(Serialize)]
-struct GetBlockTemplate {
-    capabilities: &'static [&'static str],
-    version: i32,
-    rules: &'static [&'static str],
-    vbavailable: Map<String, Value>,
-    vbrequired: u32,
-    previousblockhash: BlockHash,
-    transactions: Vec<TemplateEntry>,
-    coinbaseaux: Map<String, Value>,
-    coinbasevalue: u64,
-    longpollid: String,
-    target: String,
-    mintime: u32,
-    maxtime: u64,
-    mutable: &'static [&'static str],
-    noncerange: &'static str,
-    sigoplimit: u32,
-    sizelimit: u32,
-    weightlimit: u64,
-    curtime: u32,
-    bits: String,
-    height: u32,
-    expires: u64,
-}
-
-/// A transaction of a template.
-#[derive(Serialize)]
-struct TemplateEntry {
-    data: String,
-    txid: Txid,
-    hash: Txid,
-    /// The positions of its parents in the list, counted from 1.
-    depends: Vec<usize>,
-    fee: u64,
-    sigops: u64,
-    weight: u64,
-}
-
 /// Validates a proposed block, or returns a template. With a `longpollid`, it first waits until the
 /// template that had this ID is outdated.
-pub(crate) fn getblocktemplate(call: &Call<'_>) -> RpcResult {
+pub(crate) fn getblocktemplate(call: &Call<'_>) -> RpcResult<JsonText<GetBlockTemplateResult>> {
     let empty_request = Map::new();
     let request = call.args.object("template_request").unwrap_or(&empty_request);
     match request.get("mode") {
         None | Some(Value::Null) => {}
         Some(Value::String(mode)) if mode == "template" => {}
-        Some(Value::String(mode)) if mode == "proposal" => return proposal(call, request),
+        Some(Value::String(mode)) if mode == "proposal" => {
+            return JsonText::of(&proposal(call, request)?);
+        }
         Some(_) => return Err(RpcError::invalid_parameter("Invalid mode")),
     }
     check_ready_to_mine(call.context)?;
@@ -114,9 +76,8 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// BIP23 block proposal: validates everything but the proof of work. Returns null or the reject
-/// reason.
-fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
+/// BIP23 block proposal: validates everything but the proof of work.
+fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult<GetBlockTemplateResult> {
     let Some(Value::String(data)) = request.get("data") else {
         let message = "Missing data String key for proposal";
         return Err(RpcError::wrong_type(message));
@@ -129,15 +90,17 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
     let is_empty = block.transactions.is_empty();
     let now = call.context.now();
     match call.context.reader().check_proposal(block, now) {
-        Ok(()) => Ok(Value::Null),
-        Err(ProposalError::Rule(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
+        Ok(()) => Ok(GetBlockTemplateResult::Valid(())),
+        Err(ProposalError::Rule(RuleError::CoinbaseMissing)) if is_empty => {
+            Ok(GetBlockTemplateResult::Rejected(EMPTY_BLOCK.to_owned()))
+        }
         Err(ProposalError::Storage(error)) => db_read(Err(error)),
-        Err(error) => Ok(json!(error.reject_reason())),
+        Err(error) => Ok(GetBlockTemplateResult::Rejected(error.reject_reason().to_owned())),
     }
 }
 
 /// Builds a template on the current tip and serializes it.
-fn template(call: &Call<'_>) -> RpcResult {
+fn template(call: &Call<'_>) -> RpcResult<JsonText<GetBlockTemplateResult>> {
     let context = call.context;
     let now = context.now();
     // Read the counter before building, so that a concurrent change ends a long poll on this ID.
@@ -154,7 +117,7 @@ fn template(call: &Call<'_>) -> RpcResult {
     let result = describe_template(context.spec(), &template, changes, now);
     let bytes: usize =
         result.transactions.iter().map(|entry| entry.data.len() + OTHER_FIELDS_BYTES).sum();
-    call.sized_result(&result, bytes + OTHER_FIELDS_BYTES)
+    JsonText::of_view(&result, bytes + OTHER_FIELDS_BYTES)
 }
 
 /// Converts a template to its result. `changes` is the mempool's change counter from before the
@@ -169,22 +132,22 @@ fn describe_template(
     let future_limit = now.saturating_add(spec.max_future_drift.into());
     let maxtime = future_limit.min(last_with_same_bits.into());
     GetBlockTemplate {
-        capabilities: &["proposal"],
+        capabilities: vec!["proposal".to_owned()],
         version: template.version(),
         // BIP68, BIP112 and BIP113 are active from genesis on every network.
-        rules: &["csv"],
-        vbavailable: Map::new(),
+        rules: vec!["csv".to_owned()],
+        vbavailable: BTreeMap::new(),
         vbrequired: 0,
         previousblockhash: template.parent(),
         transactions: transactions(template),
-        coinbaseaux: Map::new(),
+        coinbaseaux: BTreeMap::new(),
         coinbasevalue: template.reward().units(),
         longpollid: long_poll_id(&template.parent(), changes),
         target: core_types::target(template.bits()),
         mintime,
         maxtime,
-        mutable: &["time", "transactions", "prevblock"],
-        noncerange: "00000000ffffffff",
+        mutable: ["time", "transactions", "prevblock"].map(str::to_owned).into(),
+        noncerange: "00000000ffffffff".to_owned(),
         sigoplimit: spec.max_block_sigops,
         sizelimit: spec.max_block_size,
         weightlimit: u64::from(spec.max_block_size) * WITNESS_SCALE_FACTOR as u64,

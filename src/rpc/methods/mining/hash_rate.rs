@@ -2,10 +2,10 @@
 
 use itertools::Itertools;
 use quarry_chain::ChainReader;
-use serde_json::json;
 
 use crate::error::RpcError;
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::results::GetNetworkHashPs;
+use crate::schema::method::{AnyMethod, Call, DefaultValue, Kind, Method, RpcResult, optional};
 
 /// Default window in blocks (Bitcoin Core, `getnetworkhashps`).
 pub(crate) const HASH_RATE_BLOCKS: u32 = 120;
@@ -16,7 +16,9 @@ const SINCE_RETARGET: i64 = -1;
 /// The `height` that selects the tip.
 const AT_TIP: i64 = -1;
 
-pub(crate) static METHODS: &[Method] = &[Method {
+pub(crate) static METHODS: &[&AnyMethod] = &[&GETNETWORKHASHPS];
+
+pub(crate) const GETNETWORKHASHPS: Method<GetNetworkHashPs> = Method {
     name: "getnetworkhashps",
     params: &[
         optional(
@@ -25,19 +27,18 @@ pub(crate) static METHODS: &[Method] = &[Method {
             "The number of blocks to average over, or -1 for the blocks since the last multiple \
              of 144",
         )
-        .with_default("120"),
+        .with_default(DefaultValue::Integer(HASH_RATE_BLOCKS as i64)),
         optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip")
-            .with_default("-1"),
+            .with_default(DefaultValue::Integer(AT_TIP)),
     ],
     description: "Returns the estimated network hash rate: the work of the last blocks divided \
         by their time span.",
-    result: "n (numeric) hashes per second",
     run: getnetworkhashps,
-}];
+};
 
-fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
-    let nblocks: i64 = call.args.integer("nblocks")?.unwrap_or(HASH_RATE_BLOCKS.into());
-    let height: i64 = call.args.integer("height")?.unwrap_or(AT_TIP);
+fn getnetworkhashps(call: &Call<'_>) -> RpcResult<GetNetworkHashPs> {
+    let nblocks: i64 = call.args.integer_or_default("nblocks")?;
+    let height: i64 = call.args.integer_or_default("height")?;
     let fixed_window = match u32::try_from(nblocks) {
         Ok(blocks) if blocks > 0 => Some(blocks),
         _ if nblocks == SINCE_RETARGET => None,
@@ -55,7 +56,7 @@ fn getnetworkhashps(call: &Call<'_>) -> RpcResult {
         _ => return Err(RpcError::invalid_parameter("Block does not exist at specified height")),
     };
     let blocks = fixed_window.unwrap_or(last_height % RETARGET_INTERVAL + 1);
-    Ok(json!(hash_rate(reader, last_height, blocks)))
+    Ok(GetNetworkHashPs(hash_rate(reader, last_height, blocks)))
 }
 
 /// The work of the `blocks` blocks ending at `height`, divided by the span of their timestamps, in

@@ -15,114 +15,110 @@ use quarry_core::primitives::{Amount, Block, BlockHeader, Decode, Reader};
 use quarry_core::util::format;
 use quarry_miner::{CoinbaseReserve, GuestMining, HashRate, MinerHandle, WorkerInfo, guest_share};
 use serde::Deserialize;
-use serde_json::{Number, Value, json};
+use serde_json::Number;
 
 use super::network::warnings;
 use crate::error::{RpcError, code};
 use crate::json::core_types;
 use crate::json::core_types::difficulty;
-use crate::results::{DecimalAmount, GetMiningInfo, GetMiningStatus, NextBlock};
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::results::{
+    DecimalAmount, GetBlockTemplateResult, GetMiningInfo, GetMiningStatus, GetStratumInfo,
+    NextBlock, StratumWorker, SubmitBlock,
+};
+use crate::schema::method::{
+    AnyMethod, Call, JsonText, Kind, Method, RpcResult, optional, required,
+};
 
 /// Bitcoin Core's reject reason for a block without transactions.
 const EMPTY_BLOCK: &str = "bad-blk-length";
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "getblocktemplate",
-        params: &[optional(
-            "template_request",
-            Kind::Object,
-            "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex \
-             of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
-        )],
-        description: "Returns the data needed to build a block (BIP22, BIP23). With a \
-            longpollid, waits until the template is outdated. In proposal mode, validates a \
-            block except for its proof of work. Quarry: `rules` is not required, and `mintime` \
-            and `maxtime` bound the timestamps for which `bits` is valid.",
-        result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) \
-            the BIP22 reject reason of a proposal",
-        run: getblocktemplate,
-    },
-    Method {
-        name: "getmininginfo",
-        params: &[],
-        description: "Returns the current and next difficulty and the estimated network hash \
-            rate. Quarry: `miner` holds the result of getminingstatus.",
-        result: "{\"blocks\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\", \
-            \"networkhashps\": n, \"miner\": {...}, \"pooledtx\": n, \"blockmintxfee\": n, \
-            \"chain\": \"str\", \"next\": {\"height\": n, \"bits\": \"hex\", \"difficulty\": n, \
-            \"target\": \"hex\"}, \"warnings\": [\"str\", ...], \"currentblockweight\"?: n (of the \
-            last block template), \"currentblocktx\"?: n} (object)",
-        run: getmininginfo,
-    },
-    Method {
-        name: "getminingstatus",
-        params: &[],
-        description: "Quarry: returns the status of the built-in CPU miner.",
-        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": \
-            n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \
-            \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate at which the miner \
-            is paced), \"keeps_rate\": true|false (false while the miner falls clearly \
-            behind that rate), \"guest\"?: \"str\" (the limit on a guest of a paced network: off, \
-            share or rate)} (object)",
-        run: getminingstatus,
-    },
-    Method {
-        name: "getstratuminfo",
-        params: &[],
-        description: "Quarry: returns Stratum server statistics, in total and per worker. Hash \
-            rates are estimated from the shares of the last few minutes.",
-        result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \
-            \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \
-            \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, \
-            ...]} (object)",
-        run: getstratuminfo,
-    },
-    Method {
-        name: "sethashrate",
-        params: &[optional(
-            "rate",
-            Kind::Amount,
-            "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes \
-             pacing",
-        )
-        .with_example("250000")],
-        description: "Quarry: paces the CPU miner, so that the mean time to a block is the \
-            block's work divided by the rate. A pause returns once the miner's last block has \
-            been submitted. A guest that keeps to its share of a paced network rejects a higher \
-            rate, and null returns it to that share.",
-        result: "null",
-        run: sethashrate,
-    },
-    Method {
-        name: "submitblock",
-        params: &[
-            required("hexdata", Kind::Text, "The hex-encoded block"),
-            optional(
-                "dummy",
-                Kind::Any,
-                "Quarry: \"batch\" returns before the block is synced to disk. Other values, such \
-                 as BIP22's object, are ignored",
-            ),
-        ],
-        description: "Submits a new block.",
-        result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \
-            \"duplicate\", \"inconclusive\" or \"high-hash\"",
-        run: submitblock,
-    },
-    Method {
-        name: "submitheader",
-        params: &[required("hexdata", Kind::Text, "The hex-encoded 80-byte block header")
-            .with_example("\"00\"")],
-        description: "Submits a block header whose parent is known. The block is then \
-            downloaded from peers that have it.",
-        result: "null",
-        run: submitheader,
-    },
+pub(crate) static METHODS: &[&AnyMethod] = &[
+    &GETBLOCKTEMPLATE,
+    &GETMININGINFO,
+    &GETMININGSTATUS,
+    &GETSTRATUMINFO,
+    &SETHASHRATE,
+    &SUBMITBLOCK,
+    &SUBMITHEADER,
 ];
 
-fn getmininginfo(call: &Call<'_>) -> RpcResult {
+pub(crate) const GETBLOCKTEMPLATE: Method<JsonText<GetBlockTemplateResult>> = Method {
+    name: "getblocktemplate",
+    params: &[optional(
+        "template_request",
+        Kind::Object,
+        "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex \
+         of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
+    )],
+    description: "Returns the data needed to build a block (BIP22, BIP23). With a \
+        longpollid, waits until the template is outdated. In proposal mode, validates a \
+        block except for its proof of work. Quarry: `rules` is not required.",
+    run: getblocktemplate,
+};
+
+pub(crate) const GETMININGINFO: Method<GetMiningInfo> = Method {
+    name: "getmininginfo",
+    params: &[],
+    description: "Returns the current and next difficulty and the estimated network hash \
+        rate.",
+    run: getmininginfo,
+};
+
+pub(crate) const GETMININGSTATUS: Method<GetMiningStatus> = Method {
+    name: "getminingstatus",
+    params: &[],
+    description: "Quarry: returns the status of the built-in CPU miner.",
+    run: getminingstatus,
+};
+
+pub(crate) const GETSTRATUMINFO: Method<GetStratumInfo> = Method {
+    name: "getstratuminfo",
+    params: &[],
+    description: "Quarry: returns Stratum server statistics, in total and per worker.",
+    run: getstratuminfo,
+};
+
+pub(crate) const SETHASHRATE: Method<()> = Method {
+    name: "sethashrate",
+    params: &[optional(
+        "rate",
+        Kind::Amount,
+        "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes \
+         pacing",
+    )
+    .with_example("250000")],
+    description: "Quarry: paces the CPU miner, so that the mean time to a block is the \
+        block's work divided by the rate. A pause returns once the miner's last block has \
+        been submitted. A guest that keeps to its share of a paced network rejects a higher \
+        rate, and null returns it to that share.",
+    run: sethashrate,
+};
+
+pub(crate) const SUBMITBLOCK: Method<Option<SubmitBlock>> = Method {
+    name: "submitblock",
+    params: &[
+        required("hexdata", Kind::Text, "The hex-encoded block"),
+        optional(
+            "dummy",
+            Kind::Any,
+            "Quarry: \"batch\" returns before the block is synced to disk. Other values, such \
+             as BIP22's object, are ignored",
+        ),
+    ],
+    description: "Submits a new block.",
+    run: submitblock,
+};
+
+pub(crate) const SUBMITHEADER: Method<()> = Method {
+    name: "submitheader",
+    params: &[required("hexdata", Kind::Text, "The hex-encoded 80-byte block header")
+        .with_example("\"00\"")],
+    description: "Submits a block header whose parent is known. The block is then \
+        downloaded from peers that have it.",
+    run: submitheader,
+};
+
+fn getmininginfo(call: &Call<'_>) -> RpcResult<GetMiningInfo> {
     let mempool_count = call.context.mempool.info_blocking()?.count;
     let mut info = mining_info(call, mempool_count);
     if let Some((count, bytes)) = call.context.mempool.last_template_blocking()? {
@@ -132,7 +128,7 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
         info.currentblockweight = Some(bytes * core_types::WITNESS_SCALE_FACTOR as u64);
         info.currentblocktx = Some(count);
     }
-    Ok(json!(info))
+    Ok(info)
 }
 
 /// The result of `getmininginfo`, without the fields that describe the last block template.
@@ -166,11 +162,11 @@ fn mining_info(call: &Call<'_>, mempool_count: usize) -> GetMiningInfo {
     }
 }
 
-fn getminingstatus(call: &Call<'_>) -> RpcResult {
-    Ok(json!(miner_status(call)))
+fn getminingstatus(call: &Call<'_>) -> RpcResult<GetMiningStatus> {
+    Ok(miner_status(call))
 }
 
-fn sethashrate(call: &Call<'_>) -> RpcResult {
+fn sethashrate(call: &Call<'_>) -> RpcResult<()> {
     // Forgetting the argument must not start mining at full speed.
     if !call.args.contains("rate") {
         let message = "rate is required: hashes per second, or null to remove pacing";
@@ -191,7 +187,7 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
     };
     miner.set_hash_rate(rate);
     miner.wait_for_pause();
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Fails if this node is a guest of a paced network that may not mine at `rate`.
@@ -240,46 +236,44 @@ fn miner_status(call: &Call<'_>) -> GetMiningStatus {
     }
 }
 
-fn getstratuminfo(call: &Call<'_>) -> RpcResult {
+fn getstratuminfo(call: &Call<'_>) -> RpcResult<GetStratumInfo> {
     let Some(stratum) = &call.context.stratum else {
-        return Ok(json!({ "enabled": false, "workers": [] }));
+        return Ok(GetStratumInfo { enabled: false, ..GetStratumInfo::default() });
     };
     let info = stratum.info();
-    let describe_worker = |worker: &WorkerInfo| {
-        json!({
-            "name": worker.name,
-            "address": call.context.address(worker.payout),
-            "agent": worker.agent,
-            "connections": worker.connections,
-            "difficulty": worker.difficulty,
-            "hashrate": worker.hash_rate,
-            "accepted": worker.accepted,
-            "stale": worker.stale,
-            "rejected": worker.rejected,
-            "blocks_found": worker.blocks_found,
-            "stale_blocks": worker.stale_blocks,
-            "best_share": worker.best_share,
-            "last_share": worker.last_share,
-        })
+    let describe_worker = |worker: WorkerInfo| StratumWorker {
+        name: worker.name,
+        address: call.context.address(worker.payout),
+        agent: worker.agent,
+        connections: worker.connections,
+        difficulty: worker.difficulty,
+        hashrate: worker.hash_rate,
+        accepted: worker.accepted,
+        stale: worker.stale,
+        rejected: worker.rejected,
+        blocks_found: worker.blocks_found,
+        stale_blocks: worker.stale_blocks,
+        best_share: worker.best_share,
+        last_share: worker.last_share,
     };
-    Ok(json!({
-        "enabled": true,
-        "listening": info.listening,
-        "connections": info.connections,
-        "active_workers": info.active_workers,
-        "hashrate": info.hash_rate,
-        "accepted": info.accepted,
-        "stale": info.stale,
-        "rejected": info.rejected,
-        "blocks_found": info.blocks_found,
-        "stale_blocks": info.stale_blocks,
-        "workers": stratum.workers().iter().map(describe_worker).collect::<Vec<_>>(),
-    }))
+    Ok(GetStratumInfo {
+        enabled: true,
+        listening: Some(info.listening),
+        connections: Some(info.connections),
+        active_workers: Some(info.active_workers),
+        hashrate: Some(info.hash_rate),
+        accepted: Some(info.accepted),
+        stale: Some(info.stale),
+        rejected: Some(info.rejected),
+        blocks_found: Some(info.blocks_found),
+        stale_blocks: Some(info.stale_blocks),
+        workers: stratum.workers().into_iter().map(describe_worker).collect(),
+    })
 }
 
 /// Submits a block, and reports the outcome like Bitcoin Core's `BIP22ValidationResult`. An invalid
 /// block is not an RPC error: its reject reason is the result.
-fn submitblock(call: &Call<'_>) -> RpcResult {
+fn submitblock(call: &Call<'_>) -> RpcResult<Option<SubmitBlock>> {
     const FAILED: &str = "Block decode failed";
     let block: Block = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
     let is_empty = block.transactions.is_empty();
@@ -288,21 +282,22 @@ fn submitblock(call: &Call<'_>) -> RpcResult {
     if call.args.text("dummy") == Some("batch") {
         block = block.defer_sync();
     }
-    match call.context.chain.submit_prepared_blocking(block) {
-        Err(SubmitError::Invalid(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
-        Ok(BlockAccepted::NewTip { .. }) => Ok(Value::Null),
-        Ok(BlockAccepted::SideBranch { .. }) => Ok(json!("inconclusive")),
-        Ok(BlockAccepted::AlreadyKnown) => Ok(json!("duplicate")),
-        Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => Err(error.into()),
-        Err(error) => Ok(json!(error.reject_reason())),
-    }
+    let reason = match call.context.chain.submit_prepared_blocking(block) {
+        Err(SubmitError::Invalid(RuleError::CoinbaseMissing)) if is_empty => EMPTY_BLOCK,
+        Ok(BlockAccepted::NewTip { .. }) => return Ok(None),
+        Ok(BlockAccepted::SideBranch { .. }) => "inconclusive",
+        Ok(BlockAccepted::AlreadyKnown) => "duplicate",
+        Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => return Err(error.into()),
+        Err(error) => error.reject_reason(),
+    };
+    Ok(Some(SubmitBlock(reason.to_owned())))
 }
 
-fn submitheader(call: &Call<'_>) -> RpcResult {
+fn submitheader(call: &Call<'_>) -> RpcResult<()> {
     const FAILED: &str = "Block header decode failed";
     let header: BlockHeader = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
     match call.context.chain.submit_headers_blocking(vec![header]) {
-        Ok(_) => Ok(Value::Null),
+        Ok(_) => Ok(()),
         Err(SubmitError::UnknownParent(parent)) => Err(RpcError::new(
             code::VERIFY_ERROR,
             format!("Must submit previous header ({parent}) first"),

@@ -8,26 +8,25 @@ use std::time::Duration;
 
 use quarry_core::util::input::excerpt;
 use quarry_network::{AllowedPeer, ControlError, LinkRule, Shape};
-use serde_json::{Number, Value, json};
+use serde_json::{Number, Value};
 
 use super::network;
 use crate::error::RpcError;
-use crate::results::LinkEntry;
+use crate::results::{GetAllowedPeers, LeaseAllowedPeers, LinkEntry};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 const NANOS_PER_MILLI: u32 = 1_000_000;
 /// The members of a link object.
 const LINK_KEYS: [&str; 4] = ["peer", "latency", "jitter", "bandwidth"];
 
-pub(super) const GET_ALLOWED_PEERS: Method = Method {
+pub(crate) const GETALLOWEDPEERS: Method<Option<GetAllowedPeers>> = Method {
     name: "getallowedpeers",
     params: &[],
     description: "Quarry: returns the list set by `setallowedpeers` or `--allow-peer`.",
-    result: "[\"str\", ...]|null (null if all peers may connect)",
     run: getallowedpeers,
 };
 
-pub(super) const SET_ALLOWED_PEERS: Method = Method {
+pub(crate) const SETALLOWEDPEERS: Method<()> = Method {
     name: "setallowedpeers",
     params: &[optional(
         "peers",
@@ -39,11 +38,10 @@ pub(super) const SET_ALLOWED_PEERS: Method = Method {
         all others. Allowed peers are exempt from limits and bans, and each gets every block \
         and transaction directly. The list lasts until shutdown; use `--allow-peer` to start \
         with one.",
-    result: "null",
     run: setallowedpeers,
 };
 
-pub(super) const LEASE_ALLOWED_PEERS: Method = Method {
+pub(crate) const LEASEALLOWEDPEERS: Method<LeaseAllowedPeers> = Method {
     name: "leaseallowedpeers",
     params: &[
         required("seconds", Kind::Integer, "How long the current list lasts").with_example("20")
@@ -51,20 +49,17 @@ pub(super) const LEASE_ALLOWED_PEERS: Method = Method {
     description: "Quarry: makes the node return to the allowed peers with which it was started, \
         unless this method or `setallowedpeers` is called again in time. A controller that dies \
         then leaves no partition behind.",
-    result: "true|false (boolean) false if the list of `setallowedpeers` has expired already",
     run: leaseallowedpeers,
 };
 
-pub(super) const GET_LINKS: Method = Method {
+pub(crate) const GETLINKS: Method<Vec<LinkEntry>> = Method {
     name: "getlinks",
     params: &[],
     description: "Quarry: returns the link shapes set by `setlinks` or `--link`.",
-    result: "[{\"peer\": \"str\", \"latency\": n (ms), \"jitter\": n (ms), \"bandwidth\"?: n \
-        (bits per second)}, ...] (array)",
     run: getlinks,
 };
 
-pub(super) const SET_LINKS: Method = Method {
+pub(crate) const SETLINKS: Method<()> = Method {
     name: "setlinks",
     params: &[
         required(
@@ -83,7 +78,6 @@ pub(super) const SET_LINKS: Method = Method {
     description: "Quarry: replaces all link shapes, also on open connections. A shape delays \
         what this node sends, so set it on both ends for a symmetric link. Latency plus jitter \
         can be up to 2,000 ms. Not available with `--quic`.",
-    result: "null",
     run: setlinks,
 };
 
@@ -91,9 +85,9 @@ fn invalid(error: ControlError) -> RpcError {
     RpcError::invalid_parameter(error.to_string())
 }
 
-fn getallowedpeers(call: &Call<'_>) -> RpcResult {
+fn getallowedpeers(call: &Call<'_>) -> RpcResult<Option<GetAllowedPeers>> {
     let controls = network(call)?.controls();
-    Ok(json!(allowed_list(controls.allowed.as_deref())))
+    Ok(allowed_list(controls.allowed.as_deref()).map(GetAllowedPeers))
 }
 
 /// Formats the allowed peers as `setallowedpeers` accepts them. `None` means that all peers may
@@ -102,7 +96,7 @@ pub(super) fn allowed_list(allowed: Option<&[AllowedPeer]>) -> Option<Vec<String
     allowed.map(|list| list.iter().map(ToString::to_string).collect())
 }
 
-fn setallowedpeers(call: &Call<'_>) -> RpcResult {
+fn setallowedpeers(call: &Call<'_>) -> RpcResult<()> {
     let network = network(call)?;
     // A forgotten argument must not open the node to everyone.
     if !call.args.contains("peers") {
@@ -114,13 +108,13 @@ fn setallowedpeers(call: &Call<'_>) -> RpcResult {
         None => None,
     };
     call.runtime.block_on(network.set_allowed_peers(peers)).map_err(invalid)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn leaseallowedpeers(call: &Call<'_>) -> RpcResult {
+fn leaseallowedpeers(call: &Call<'_>) -> RpcResult<LeaseAllowedPeers> {
     let seconds: u32 = call.args.required_integer("seconds")?;
     let lease = network(call)?.lease_allowed_peers(Duration::from_secs(seconds.into()));
-    Ok(json!(call.runtime.block_on(lease)))
+    Ok(LeaseAllowedPeers(call.runtime.block_on(lease)))
 }
 
 fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
@@ -129,10 +123,9 @@ fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
     text.parse().map_err(invalid)
 }
 
-fn getlinks(call: &Call<'_>) -> RpcResult {
+fn getlinks(call: &Call<'_>) -> RpcResult<Vec<LinkEntry>> {
     let controls = network(call)?.controls();
-    let links: Vec<LinkEntry> = controls.links.iter().map(describe).collect();
-    Ok(json!(links))
+    Ok(controls.links.iter().map(describe).collect())
 }
 
 /// Formats a link rule as `setlinks` accepts it.
@@ -156,12 +149,12 @@ fn milliseconds(delay: Duration) -> Number {
     number.expect("a link's delay is a small, finite number")
 }
 
-fn setlinks(call: &Call<'_>) -> RpcResult {
+fn setlinks(call: &Call<'_>) -> RpcResult<()> {
     let network = network(call)?;
     let list = call.args.list("links").unwrap_or_default();
     let rules = list.iter().map(link_rule).collect::<Result<_, _>>()?;
     network.set_links(rules, call.args.integer("seed")?).map_err(invalid)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Parses one element of the `links` argument of `setlinks`.
@@ -200,6 +193,8 @@ fn non_negative(link: &Value, name: &str) -> Result<Option<f64>, RpcError> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -1,7 +1,7 @@
 //! Network methods: P2P status, peer information and traffic.
 
-mod controls;
-mod node_info;
+pub(crate) mod controls;
+pub(crate) mod node_info;
 pub(crate) mod peers;
 
 use std::collections::BTreeMap;
@@ -12,15 +12,17 @@ use itertools::Itertools;
 use quarry_core::primitives::Amount;
 use quarry_core::util::input::excerpt;
 use quarry_network::{NetworkHandle, PeerInfo};
-use serde_json::{Value, json};
 
 use crate::RpcContext;
 use crate::error::{RpcError, code};
 use crate::json::amount::capped_amount;
 use crate::results::{
-    ConnectionType, DecimalAmount, GetNetworkInfo, LocalAddress, PeerEntry, Reachability,
+    ConnectionCount, ConnectionType, DecimalAmount, GetNetTotals, GetNetworkInfo, LocalAddress,
+    NetworkActive, NodeAddressEntry, PeerEntry, Reachability, UploadTarget,
 };
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, RpcResult, optional, required,
+};
 
 /// The Bitcoin Core version whose RPC interface is implemented. Clients select features by it.
 const CORE_VERSION: u32 = 310_000;
@@ -35,119 +37,82 @@ const NODE_NETWORK: u64 = 1;
 /// The length of Bitcoin Core's upload target cycle, in seconds.
 const UPLOAD_TIMEFRAME: u64 = 24 * 60 * 60;
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "getconnectioncount",
-        params: &[],
-        description: "Returns the number of connected peers.",
-        result: "n (numeric)",
-        run: getconnectioncount,
-    },
-    Method {
-        name: "getnetworkinfo",
-        params: &[],
-        description: "Returns the state of P2P networking. `version` is the Bitcoin Core version \
-            whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use \
-            their own protocol, so `protocolversion` refers only to the block and transaction \
-            formats.",
-        result: "{\"version\": n, \"subversion\": \"str\", \"protocolversion\": n, \
-            \"localservices\": \"hex\", \"localservicesnames\": [\"str\", ...], \
-            \"localrelay\": true|false, \"timeoffset\": n, \"networkactive\": true|false, \
-            \"connections\": n, \"connections_in\": n, \"connections_out\": n, \
-            \"networks\": [{\"name\": \"str\", \"limited\": true|false, \"reachable\": true|false, \
-            \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \
-            \"relayfee\": n, \"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \
-            \"port\": n, \"score\": n}, ...], \"multiaddresses\": [\"str\", ...] (Quarry: values \
-            for --peer), \"invitation\"?: \"str\" (Quarry: the argument of up --join), \
-            \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
-            \"warnings\": [\"str\", ...]} (object)",
-        run: getnetworkinfo,
-    },
-    Method {
-        name: "getnettotals",
-        params: &[],
-        description: "Returns the bytes sent and received since startup. Counts stream payloads of \
-            authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
-        result: "{\"totalbytesrecv\": n, \"totalbytessent\": n, \"timemillis\": n, \
-            \"uploadtarget\": {\"timeframe\": n, \"target\": n, \"target_reached\": true|false, \
-            \"serve_historical_blocks\": true|false, \"bytes_left_in_cycle\": n, \
-            \"time_left_in_cycle\": n}} (object)",
-        run: getnettotals,
-    },
-    Method {
-        name: "getnodeaddresses",
-        params: &[
-            optional(
-                "count",
-                Kind::Integer,
-                "The maximum number of addresses to return, or 0 for all",
-            )
-            .with_default("1"),
-            optional(
-                "network",
-                Kind::Text,
-                "Return only ipv4 or only ipv6 addresses (default: both)",
-            ),
-        ],
-        description: "Returns a random sample of the address book, spread over network groups. \
-            Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
-        result: "[{\"time\": n, \"services\": n, \"address\": \"str\", \"port\": n, \
-            \"network\": \"str\", \"peerid\": \"str\", \"multiaddress\": \"str\"}, ...] (array)",
-        run: getnodeaddresses,
-    },
-    Method {
-        name: "getpeerinfo",
-        params: &[],
-        description: "Returns data about each connected peer. Bytes are counted as in \
-            `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` \
-            (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, \
-            `last_transaction`, `last_block`, `inflight`, `addr_rate_limited`, `permissions`, \
-            `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
-        result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \
-            \"services\": \"hex\", \"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \
-            \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \"bytesrecv\": n, \"conntime\": n, \
-            \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \
-            \"subver\": \"str\", \"inbound\": true|false, \"startingheight\": n, \
-            \"presynced_headers\": n (-1 outside headers presync), \"synced_headers\": n, \
-            \"synced_blocks\": n, \"connection_type\": \"str\", \"peerid\": \"str\", \
-            \"best_hash\": \"hex\", \"chainwork\": \"hex\", \"score\": n, \"gossip_score\": n, \
-            \"messages_received\": n, \"messages_sent\": n, \"multiaddress\": \"str\", \
-            \"addrbind\": \"str\", \"last_transaction\": n, \"last_block\": n, \
-            \"bip152_hb_to\": true|false, \"bip152_hb_from\": true|false, \"inflight\": [n, ...], \
-            \"permissions\": [\"str\", ...], \"addr_relay_enabled\": true|false, \
-            \"addr_processed\": n, \"addr_rate_limited\": n, \"minfeefilter\": n, \
-            \"bytessent_per_msg\": {\"<message>\": n, ...}, \
-            \"bytesrecv_per_msg\": {\"<message>\": n, ...}, \"transport_protocol_type\": \"str\", \
-            \"session_id\": \"str\"}, ...] (array)",
-        run: getpeerinfo,
-    },
-    Method {
-        name: "ping",
-        params: &[],
-        description: "Has no effect: peers are already pinged every few seconds. See getpeerinfo \
-            for the results.",
-        result: "null",
-        run: ping,
-    },
-    Method {
-        name: "setnetworkactive",
-        params: &[required(
-            "state",
-            Kind::Boolean,
-            "true to enable networking, false to close all connections and reject new ones",
-        )],
-        description: "Enables or disables all P2P activity. Partitions that mine separately fork, \
-            and reorg when they reconnect.",
-        result: "true|false (boolean) the new state",
-        run: setnetworkactive,
-    },
-    controls::GET_ALLOWED_PEERS,
-    controls::SET_ALLOWED_PEERS,
-    controls::LEASE_ALLOWED_PEERS,
-    controls::GET_LINKS,
-    node_info::GET_NODE_INFO,
-    controls::SET_LINKS,
+pub(crate) static METHODS: &[&AnyMethod] = &[
+    &GETCONNECTIONCOUNT,
+    &GETNETWORKINFO,
+    &GETNETTOTALS,
+    &GETNODEADDRESSES,
+    &GETPEERINFO,
+    &PING,
+    &SETNETWORKACTIVE,
+    &controls::GETALLOWEDPEERS,
+    &controls::SETALLOWEDPEERS,
+    &controls::LEASEALLOWEDPEERS,
+    &controls::GETLINKS,
+    &node_info::GETNODEINFO,
+    &controls::SETLINKS,
 ];
+
+pub(crate) const GETCONNECTIONCOUNT: Method<ConnectionCount> = Method {
+    name: "getconnectioncount",
+    params: &[],
+    description: "Returns the number of connected peers.",
+    run: getconnectioncount,
+};
+
+pub(crate) const GETNETWORKINFO: Method<GetNetworkInfo> = Method {
+    name: "getnetworkinfo",
+    params: &[],
+    description: "Returns the state of P2P networking.",
+    run: getnetworkinfo,
+};
+
+pub(crate) const GETNETTOTALS: Method<GetNetTotals> = Method {
+    name: "getnettotals",
+    params: &[],
+    description: "Returns the bytes sent and received since startup. Counts stream payloads of \
+        authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
+    run: getnettotals,
+};
+
+pub(crate) const GETNODEADDRESSES: Method<Vec<NodeAddressEntry>> = Method {
+    name: "getnodeaddresses",
+    params: &[
+        optional("count", Kind::Integer, "The maximum number of addresses to return, or 0 for all")
+            .with_default(DefaultValue::Integer(1)),
+        optional("network", Kind::Text, "Return only ipv4 or only ipv6 addresses (default: both)"),
+    ],
+    description: "Returns a random sample of the address book, spread over network groups.",
+    run: getnodeaddresses,
+};
+
+pub(crate) const GETPEERINFO: Method<Vec<PeerEntry>> = Method {
+    name: "getpeerinfo",
+    params: &[],
+    description: "Returns data about each connected peer. Bytes are counted as in \
+        `getnettotals`.",
+    run: getpeerinfo,
+};
+
+pub(crate) const PING: Method<()> = Method {
+    name: "ping",
+    params: &[],
+    description: "Has no effect: peers are already pinged every few seconds. See getpeerinfo \
+        for the results.",
+    run: ping,
+};
+
+pub(crate) const SETNETWORKACTIVE: Method<NetworkActive> = Method {
+    name: "setnetworkactive",
+    params: &[required(
+        "state",
+        Kind::Boolean,
+        "true to enable networking, false to close all connections and reject new ones",
+    )],
+    description: "Enables or disables all P2P activity. Partitions that mine separately fork, \
+        and reorg when they reconnect.",
+    run: setnetworkactive,
+};
 
 /// Returns the P2P network, or error -31 if it is disabled.
 pub(crate) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError> {
@@ -162,20 +127,20 @@ pub(crate) fn warnings(context: &RpcContext) -> Vec<String> {
     context.network.as_ref().map_or_else(Vec::new, NetworkHandle::warnings)
 }
 
-fn setnetworkactive(call: &Call<'_>) -> RpcResult {
-    let active = call.args.boolean("state").unwrap_or(true);
+fn setnetworkactive(call: &Call<'_>) -> RpcResult<NetworkActive> {
+    let active = call.args.required_boolean("state")?;
     call.runtime.block_on(network(call)?.set_active(active));
-    Ok(json!(active))
+    Ok(NetworkActive(active))
 }
 
-fn getconnectioncount(call: &Call<'_>) -> RpcResult {
+fn getconnectioncount(call: &Call<'_>) -> RpcResult<ConnectionCount> {
     let peers = network(call)?.status().borrow().peers;
-    Ok(json!(peers))
+    Ok(ConnectionCount(peers))
 }
 
 /// Reports the state of networking. If networking is disabled, the result describes an inactive
 /// network without peers.
-fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
+fn getnetworkinfo(call: &Call<'_>) -> RpcResult<GetNetworkInfo> {
     let network = call.context.network.as_ref();
     let status = network.map(|network| network.status().borrow().clone());
     let peers = status.as_ref().map_or(0, |status| status.peers);
@@ -197,7 +162,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     };
     let why_alone = network.and_then(|network| network.diagnosis().alone);
     let invitation = network.and_then(NetworkHandle::invitation);
-    Ok(json!(GetNetworkInfo {
+    Ok(GetNetworkInfo {
         version: CORE_VERSION,
         subversion: subversion(),
         protocolversion: FORMAT_VERSION,
@@ -217,7 +182,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         warnings: warnings(call.context),
         why_no_peers: why_alone.filter(|_| peers == 0),
         invitation: invitation.map(|invitation| invitation.to_string()),
-    }))
+    })
 }
 
 /// The distinct IP addresses and ports among `multiaddresses`. TCP and QUIC may listen on the same
@@ -261,14 +226,14 @@ pub(crate) fn socket_text(multiaddress: &str) -> String {
     }
 }
 
-fn ping(call: &Call<'_>) -> RpcResult {
+fn ping(call: &Call<'_>) -> RpcResult<()> {
     // There is nothing to send, but the call still fails if networking is disabled.
     network(call)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
-    let count: i64 = call.args.integer("count")?.unwrap_or(1);
+fn getnodeaddresses(call: &Call<'_>) -> RpcResult<Vec<NodeAddressEntry>> {
+    let count: i64 = call.args.integer_or_default("count")?;
     let count = usize::try_from(count)
         .map_err(|_| RpcError::invalid_parameter("Address count out of range"))?;
     let wanted = call.args.text("network");
@@ -284,48 +249,47 @@ fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
         .filter(|peer| wanted.is_none_or(|wanted| wanted == network_name(&peer.address)))
         .filter_map(|peer| {
             let (address, port) = socket(&peer.address)?;
-            Some(json!({
-                "time": peer.last_seen,
-                "services": NODE_NETWORK,
-                "address": address,
-                "port": port,
-                "network": network_name(&peer.address),
-                "peerid": peer.peer_id,
-                "multiaddress": format!("{}/p2p/{}", peer.address, peer.peer_id),
-            }))
+            Some(NodeAddressEntry {
+                time: peer.last_seen,
+                services: NODE_NETWORK,
+                address,
+                port,
+                network: network_name(&peer.address),
+                peerid: peer.peer_id.clone(),
+                multiaddress: format!("{}/p2p/{}", peer.address, peer.peer_id),
+            })
         });
     let limit = if count == 0 { usize::MAX } else { count };
     Ok(entries.take(limit).collect())
 }
 
-fn getpeerinfo(call: &Call<'_>) -> RpcResult {
+fn getpeerinfo(call: &Call<'_>) -> RpcResult<Vec<PeerEntry>> {
     let mut peers = call.runtime.block_on(network(call)?.peers());
     // The oldest connection comes first.
     peers.sort_by(|a, b| {
         b.connected_seconds.cmp(&a.connected_seconds).then_with(|| a.peer_id.cmp(&b.peer_id))
     });
     let now = call.context.now();
-    let entries: Vec<PeerEntry> = peers.into_iter().map(|peer| peer_entry(peer, now)).collect();
-    Ok(json!(entries))
+    Ok(peers.into_iter().map(|peer| peer_entry(peer, now)).collect())
 }
 
-fn getnettotals(call: &Call<'_>) -> RpcResult {
+fn getnettotals(call: &Call<'_>) -> RpcResult<GetNetTotals> {
     let bytes = network(call)?.traffic();
     let seconds = call.context.now();
-    Ok(json!({
-        "totalbytesrecv": bytes.received,
-        "totalbytessent": bytes.sent,
-        "timemillis": seconds.saturating_mul(1_000),
+    Ok(GetNetTotals {
+        totalbytesrecv: bytes.received,
+        totalbytessent: bytes.sent,
+        timemillis: seconds.saturating_mul(1_000),
         // There is no upload limit.
-        "uploadtarget": {
-            "timeframe": UPLOAD_TIMEFRAME,
-            "target": 0,
-            "target_reached": false,
-            "serve_historical_blocks": true,
-            "bytes_left_in_cycle": 0,
-            "time_left_in_cycle": 0,
+        uploadtarget: UploadTarget {
+            timeframe: UPLOAD_TIMEFRAME,
+            target: 0,
+            target_reached: false,
+            serve_historical_blocks: true,
+            bytes_left_in_cycle: 0,
+            time_left_in_cycle: 0,
         },
-    }))
+    })
 }
 
 /// Converts a peer to its entry in `getpeerinfo`. `now` is the Unix time.

@@ -8,30 +8,21 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quarry_chain::SettableClock;
 use quarry_miner::{HashRate, MinerHandle};
-use serde_json::json;
 
 use super::controls::{allowed_list, describe};
 use super::network;
 use crate::results::{ConfiguredControls, GetNodeInfo};
 use crate::schema::method::{Call, Method, RpcResult};
 
-pub(super) const GET_NODE_INFO: Method = Method {
+pub(crate) const GETNODEINFO: Method<GetNodeInfo> = Method {
     name: "getnodeinfo",
     params: &[],
-    description: "Quarry: returns the node's identity, listen addresses and system time, which \
-        `setmocktime` does not change, and its regtest settings. `configured` holds the arguments \
-        of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
-    result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \
-        \"chainid\": \"hex\", \"networkkey\"?: true|false (present if the network is private), \
-        \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \"time\": n (Unix seconds), \
-        \"uptime\": n (seconds), \"mocktime\": n (0 for the system clock), \
-        \"automine\": true|false, \"blocktime\": n|null (seconds), \
-        \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \
-        \"hashrate\": n|null}} (object)",
+    description: "Quarry: returns the node's identity, listen addresses, system time and regtest \
+        settings.",
     run: getnodeinfo,
 };
 
-fn getnodeinfo(call: &Call<'_>) -> RpcResult {
+fn getnodeinfo(call: &Call<'_>) -> RpcResult<GetNodeInfo> {
     let context = call.context;
     let network = network(call)?;
     let spec = context.spec();
@@ -39,7 +30,7 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
     let system_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // A node without a miner mines no blocks automatically, which is what the default says.
     let auto_mining = context.miner.as_ref().map(MinerHandle::auto_mining).unwrap_or_default();
-    Ok(json!(GetNodeInfo {
+    Ok(GetNodeInfo {
         name: context.name.clone(),
         peerid: network.local_peer_id().to_owned(),
         chain: spec.name.clone(),
@@ -57,5 +48,5 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
             links: context.controls.links.iter().map(describe).collect(),
             hashrate: context.hash_rate.map(HashRate::get),
         },
-    }))
+    })
 }

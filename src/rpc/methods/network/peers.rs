@@ -2,113 +2,107 @@
 
 use quarry_core::util::input::{excerpt, trim};
 use quarry_network::{BanTarget, NetworkHandle, canonical_peer_address};
-use serde_json::{Value, json};
 
 use super::{network, socket_text};
 use crate::error::{RpcError, code};
 use crate::results::{AddedNodeConnection, AddedNodeEntry, BanEntry};
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, RpcResult, optional, required,
+};
 
 /// Default duration of a manual ban in seconds, as in Bitcoin Core.
 const DEFAULT_BAN_SECONDS: u64 = 86_400;
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "addnode",
-        params: &[
-            required(
-                "node",
-                Kind::Text,
-                "host, host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or \
-                 /ip4/10.0.0.7/udp/7667/quic-v1",
-            )
-            .with_example(r#""10.0.0.7:7667""#),
-            required(
-                "command",
-                Kind::Text,
-                "'add' to add a manual peer, 'remove' to remove it, 'onetry' to connect once",
-            )
-            .with_example(r#""add""#),
-            optional("v2transport", Kind::Boolean, "Ignored: all connections are encrypted"),
-        ],
-        description: "Adds or removes a manual peer, which is always kept connected, or tries \
-            one connection. Added peers last until shutdown; use `--peer` to keep one across \
-            restarts.",
-        result: "null",
-        run: addnode,
-    },
-    Method {
-        name: "clearbanned",
-        params: &[],
-        description: "Clears all bans, including those for misbehavior.",
-        result: "null",
-        run: clearbanned,
-    },
-    Method {
-        name: "disconnectnode",
-        params: &[
-            optional(
-                "address",
-                Kind::Text,
-                "The peer's address from getpeerinfo, its IP and port, or its `peerid`",
-            ),
-            optional("nodeid", Kind::Integer, "The peer's `id` from getpeerinfo"),
-        ],
-        description: "Disconnects the peer given by either address or nodeid. The peer may \
-            reconnect, and a manual peer is redialed; use `setban` to keep it away.",
-        result: "null",
-        run: disconnectnode,
-    },
-    Method {
-        name: "getaddednodeinfo",
-        params: &[optional(
+pub(crate) static METHODS: &[&AnyMethod] =
+    &[&ADDNODE, &CLEARBANNED, &DISCONNECTNODE, &GETADDEDNODEINFO, &LISTBANNED, &SETBAN];
+
+pub(crate) const ADDNODE: Method<()> = Method {
+    name: "addnode",
+    params: &[
+        required(
             "node",
             Kind::Text,
-            "Return only this peer, as passed to addnode (default: all)",
-        )],
-        description: "Returns the manual peers and their connection status.",
-        result: "[{\"addednode\": \"str\", \"connected\": true|false, \
-            \"addresses\": [{\"address\": \"str\", \"connected\": \"str\" (inbound or outbound)}, \
-            ...]}, ...] (array)",
-        run: getaddednodeinfo,
-    },
-    Method {
-        name: "listbanned",
-        params: &[],
-        description: "Lists all bans. Quarry: `address` is a peer ID for bans by peer ID.",
-        result: "[{\"address\": \"str\", \"ban_created\": n, \"banned_until\": n, \
-            \"ban_duration\": n, \"time_remaining\": n}, ...] (array)",
-        run: listbanned,
-    },
-    Method {
-        name: "setban",
-        params: &[
-            required(
-                "subnet",
-                Kind::Text,
-                "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) \
-                 a peer ID",
-            )
-            .with_example(r#""10.0.0.7""#),
-            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban")
-                .with_example(r#""add""#),
-            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours")
-                .with_default("0"),
-            optional(
-                "absolute",
-                Kind::Boolean,
-                "Interpret bantime as the Unix time at which the ban expires",
-            )
-            .with_default("false"),
-        ],
-        description: "Adds or removes a ban. Bans persist across restarts. A manual peer must \
-            be removed with `addnode` before it can be banned.",
-        result: "null",
-        run: setban,
-    },
-];
+            "host, host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or \
+             /ip4/10.0.0.7/udp/7667/quic-v1",
+        )
+        .with_example(r#""10.0.0.7:7667""#),
+        required(
+            "command",
+            Kind::Text,
+            "'add' to add a manual peer, 'remove' to remove it, 'onetry' to connect once",
+        )
+        .with_example(r#""add""#),
+        optional("v2transport", Kind::Boolean, "Ignored: all connections are encrypted"),
+    ],
+    description: "Adds or removes a manual peer, which is always kept connected, or tries \
+        one connection. Added peers last until shutdown; use `--peer` to keep one across \
+        restarts.",
+    run: addnode,
+};
 
-fn addnode(call: &Call<'_>) -> RpcResult {
+pub(crate) const CLEARBANNED: Method<()> = Method {
+    name: "clearbanned",
+    params: &[],
+    description: "Clears all bans, including those for misbehavior.",
+    run: clearbanned,
+};
+
+pub(crate) const DISCONNECTNODE: Method<()> = Method {
+    name: "disconnectnode",
+    params: &[
+        optional(
+            "address",
+            Kind::Text,
+            "The peer's address from getpeerinfo, its IP and port, or its `peerid`",
+        ),
+        optional("nodeid", Kind::Integer, "The peer's `id` from getpeerinfo"),
+    ],
+    description: "Disconnects the peer given by either address or nodeid. The peer may \
+        reconnect, and a manual peer is redialed; use `setban` to keep it away.",
+    run: disconnectnode,
+};
+
+pub(crate) const GETADDEDNODEINFO: Method<Vec<AddedNodeEntry>> = Method {
+    name: "getaddednodeinfo",
+    params: &[optional(
+        "node",
+        Kind::Text,
+        "Return only this peer, as passed to addnode (default: all)",
+    )],
+    description: "Returns the manual peers and their connection status.",
+    run: getaddednodeinfo,
+};
+
+pub(crate) const LISTBANNED: Method<Vec<BanEntry>> =
+    Method { name: "listbanned", params: &[], description: "Lists all bans.", run: listbanned };
+
+pub(crate) const SETBAN: Method<()> = Method {
+    name: "setban",
+    params: &[
+        required(
+            "subnet",
+            Kind::Text,
+            "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) \
+             a peer ID",
+        )
+        .with_example(r#""10.0.0.7""#),
+        required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban")
+            .with_example(r#""add""#),
+        optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours")
+            .with_default(DefaultValue::Integer(0)),
+        optional(
+            "absolute",
+            Kind::Boolean,
+            "Interpret bantime as the Unix time at which the ban expires",
+        )
+        .with_default(DefaultValue::Boolean(false)),
+    ],
+    description: "Adds or removes a ban. Bans persist across restarts. A manual peer must \
+        be removed with `addnode` before it can be banned.",
+    run: setban,
+};
+
+fn addnode(call: &Call<'_>) -> RpcResult<()> {
     let node = trim(call.args.required_text("node")?);
     let network = network(call)?;
     match trim(call.args.required_text("command")?) {
@@ -135,7 +129,7 @@ fn addnode(call: &Call<'_>) -> RpcResult {
         }
         other => return Err(unknown_command(other, "'add', 'remove' or 'onetry'")),
     }
-    Ok(Value::Null)
+    Ok(())
 }
 
 fn unknown_command(command: &str, expected: &str) -> RpcError {
@@ -143,7 +137,7 @@ fn unknown_command(command: &str, expected: &str) -> RpcError {
     RpcError::invalid_parameter(format!("Invalid command '{command}': expected {expected}"))
 }
 
-fn disconnectnode(call: &Call<'_>) -> RpcResult {
+fn disconnectnode(call: &Call<'_>) -> RpcResult<()> {
     let network = network(call)?;
     let number: Option<u64> = call.args.integer("nodeid")?;
     // Bitcoin Core accepts an empty address together with a node ID.
@@ -160,10 +154,10 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
         let message = "Node not found in connected nodes";
         return Err(RpcError::new(code::CLIENT_NODE_NOT_CONNECTED, message));
     }
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
+fn getaddednodeinfo(call: &Call<'_>) -> RpcResult<Vec<AddedNodeEntry>> {
     let mut added = call.runtime.block_on(network(call)?.added_peers());
     if let Some(node) = call.args.text("node").map(trim) {
         // An address that does not parse becomes `None`, and so matches no peer.
@@ -186,10 +180,10 @@ fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
             addresses: peer.connections.iter().map(connection).collect(),
         })
         .collect();
-    Ok(json!(entries))
+    Ok(entries)
 }
 
-fn listbanned(call: &Call<'_>) -> RpcResult {
+fn listbanned(call: &Call<'_>) -> RpcResult<Vec<BanEntry>> {
     let bans = call.runtime.block_on(network(call)?.bans());
     let now = call.context.now();
     let entries: Vec<BanEntry> = bans
@@ -202,10 +196,10 @@ fn listbanned(call: &Call<'_>) -> RpcResult {
             time_remaining: ban.until.saturating_sub(now),
         })
         .collect();
-    Ok(json!(entries))
+    Ok(entries)
 }
 
-fn setban(call: &Call<'_>) -> RpcResult {
+fn setban(call: &Call<'_>) -> RpcResult<()> {
     let network = network(call)?;
     let text = trim(call.args.required_text("subnet")?);
     let target: BanTarget = text.parse().map_err(|_| invalid_ban_target(text))?;
@@ -220,7 +214,7 @@ fn setban(call: &Call<'_>) -> RpcResult {
         }
         other => return Err(unknown_command(other, "'add' or 'remove'")),
     }
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Bans `target` for the time that the call's arguments give. Fails if it is already banned, or if
@@ -244,8 +238,8 @@ fn add_ban(call: &Call<'_>, network: &NetworkHandle, target: BanTarget) -> Resul
 /// The Unix time at which a new ban ends, from the arguments `bantime` and `absolute`.
 fn ban_expiry(call: &Call<'_>) -> Result<u64, RpcError> {
     let now = call.context.now();
-    let ban_time: u64 = call.args.integer("bantime")?.unwrap_or(0);
-    if call.args.boolean("absolute").unwrap_or(false) {
+    let ban_time: u64 = call.args.integer_or_default("bantime")?;
+    if call.args.boolean_or_default("absolute")? {
         if ban_time < now {
             return Err(RpcError::invalid_parameter("Error: Absolute timestamp is in the past"));
         }
@@ -264,7 +258,7 @@ fn invalid_ban_target(text: &str) -> RpcError {
     RpcError::new(code::CLIENT_INVALID_IP_OR_SUBNET, message)
 }
 
-fn clearbanned(call: &Call<'_>) -> RpcResult {
+fn clearbanned(call: &Call<'_>) -> RpcResult<()> {
     call.runtime.block_on(network(call)?.clear_bans());
-    Ok(Value::Null)
+    Ok(())
 }

@@ -4,7 +4,6 @@ use quarry_core::keys::SighashCache;
 use quarry_core::primitives::{Encode, OutPoint, Script};
 use quarry_wallet::psbt::without_signatures;
 use quarry_wallet::service::spend;
-use serde_json::json;
 
 use crate::error::{RpcError, code};
 use crate::json::core_types;
@@ -12,80 +11,74 @@ use crate::json::raw_transaction::{
     INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size, decode,
     decode_unfunded, is_signed,
 };
-use crate::schema::method::{Call, Kind, Method, RpcResult, required};
+use crate::results::{DecodeScript, DecodedTransaction, ScriptPubKey, TransactionHex};
+use crate::schema::method::{AnyMethod, Call, Kind, Method, RpcResult, required};
 
 /// An example transaction with one input and one output.
 const SAMPLE_TX: &str = "\"0200000001\
     aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0000000000fdffffff\
     0140420f00000000001976a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac00000000\"";
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "combinerawtransaction",
-        params: &[required("txs", Kind::List, "The hex-encoded, partially signed transactions")],
-        description: "Combines partially signed copies of one transaction into a single \
-            transaction.",
-        result: "\"hex\" (string) the transaction",
-        run: combinerawtransaction,
-    },
-    Method {
-        name: "createrawtransaction",
-        params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION],
-        description: "Creates an unsigned transaction. The inputs are not checked, and the \
-            transaction is neither stored nor broadcast.",
-        result: "\"hex\" (string) the transaction",
-        run: createrawtransaction,
-    },
-    Method {
-        name: "decoderawtransaction",
-        params: &[
-            required("hexstring", Kind::Text, "The hex-encoded transaction")
-                .with_example(SAMPLE_TX),
-            ISWITNESS,
-        ],
-        description: "Decodes a hex-encoded transaction.",
-        result: "{\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \"size\": n, \"vsize\": n, \
-            \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \"vout\": [{\"value\": *, \
-            \"n\": n, \"scriptPubKey\": {...}}, ...]} (object)",
-        run: decoderawtransaction,
-    },
-    Method {
-        name: "decodescript",
-        params: &[required("hexstring", Kind::Text, "The hex-encoded script")
-            .with_example(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
-        description: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
-        result: "{\"asm\": \"str\", \"desc\": \"str\", \"address\"?: \"str\", \"type\": \"str\"} \
-            (object)",
-        run: decodescript,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] =
+    &[&COMBINERAWTRANSACTION, &CREATERAWTRANSACTION, &DECODERAWTRANSACTION, &DECODESCRIPT];
 
-fn createrawtransaction(call: &Call<'_>) -> RpcResult {
+pub(crate) const COMBINERAWTRANSACTION: Method<TransactionHex> = Method {
+    name: "combinerawtransaction",
+    params: &[required("txs", Kind::List, "The hex-encoded, partially signed transactions")],
+    description: "Combines partially signed copies of one transaction into a single \
+        transaction.",
+    run: combinerawtransaction,
+};
+
+pub(crate) const CREATERAWTRANSACTION: Method<TransactionHex> = Method {
+    name: "createrawtransaction",
+    params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION],
+    description: "Creates an unsigned transaction. The inputs are not checked, and the \
+        transaction is neither stored nor broadcast.",
+    run: createrawtransaction,
+};
+
+pub(crate) const DECODERAWTRANSACTION: Method<DecodedTransaction> = Method {
+    name: "decoderawtransaction",
+    params: &[
+        required("hexstring", Kind::Text, "The hex-encoded transaction").with_example(SAMPLE_TX),
+        ISWITNESS,
+    ],
+    description: "Decodes a hex-encoded transaction.",
+    run: decoderawtransaction,
+};
+
+pub(crate) const DECODESCRIPT: Method<DecodeScript> = Method {
+    name: "decodescript",
+    params: &[required("hexstring", Kind::Text, "The hex-encoded script")
+        .with_example(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
+    description: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
+    run: decodescript,
+};
+
+fn createrawtransaction(call: &Call<'_>) -> RpcResult<TransactionHex> {
     let replaceable = call.args.boolean(REPLACEABLE.name);
     let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
-    Ok(json!(hex::encode(tx.to_bytes())))
+    Ok(TransactionHex(hex::encode(tx.to_bytes())))
 }
 
-fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
+fn decoderawtransaction(call: &Call<'_>) -> RpcResult<DecodedTransaction> {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
     let version = call.context.spec().address_version;
-    Ok(json!(core_types::decoded(&tx, version)))
+    Ok(core_types::decoded(&tx, version))
 }
 
-fn decodescript(call: &Call<'_>) -> RpcResult {
+fn decodescript(call: &Call<'_>) -> RpcResult<DecodeScript> {
     let bytes = call.args.required_hex("hexstring", "argument must be hexadecimal string")?;
     let version = call.context.spec().address_version;
-    let mut decoded = json!(core_types::script_pubkey(&Script::from(bytes), version));
-    if let Some(fields) = decoded.as_object_mut() {
-        // `decodescript` does not echo its input.
-        fields.remove("hex");
-    }
-    Ok(decoded)
+    let ScriptPubKey { asm, desc, address, kind, .. } =
+        core_types::script_pubkey(&Script::from(bytes), version);
+    Ok(DecodeScript { asm, desc, kind, address })
 }
 
 /// Gives each input the first valid signature that any of the copies has for it. An input that no
 /// copy has signed stays unsigned.
-fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
+fn combinerawtransaction(call: &Call<'_>) -> RpcResult<TransactionHex> {
     let mut copies = Vec::new();
     for value in call.args.list("txs").unwrap_or_default() {
         let text = value
@@ -120,5 +113,5 @@ fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
             combined.inputs[index].script_sig = signed.inputs[index].script_sig.clone();
         }
     }
-    Ok(json!(hex::encode(combined.to_bytes())))
+    Ok(TransactionHex(hex::encode(combined.to_bytes())))
 }

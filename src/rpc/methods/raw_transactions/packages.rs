@@ -2,56 +2,50 @@
 
 use std::sync::Arc;
 
+use itertools::Itertools;
 use quarry_core::primitives::{Amount, Decode, Transaction, Txid};
 use quarry_core::util::input::excerpt;
 use quarry_mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSubmission};
-use serde_json::{Map, Value, json};
 
 use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
 use crate::error::{RpcError, code};
-use crate::json::amount::{amount, capped_amount};
-use crate::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
-use crate::schema::method::{Call, Kind, Method, RpcResult, required};
+use crate::json::amount::capped_amount;
+use crate::results::{
+    BaseFee, DecimalAmount, EffectiveFees, MempoolAcceptEntry, PackageEntry, PackageFees,
+    SubmitPackage,
+};
+use crate::schema::method::{AnyMethod, Call, Kind, Method, RpcResult, required};
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "submitpackage",
-        params: &[
-            required(
-                "package",
-                Kind::List,
-                "Hex-encoded signed transactions: the unconfirmed parents, followed by their child",
-            ),
-            MAX_FEE_RATE,
-            MAX_BURN_AMOUNT,
-        ],
-        description: "Submits a child and its parents to the mempool. Parents below the minimum \
-            fee rate are accepted if the child pays for them.",
-        result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \
-            \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \
-            \"replaced-transactions\": [\"txid\", ...]} (object)",
-        run: submitpackage,
-    },
-    Method {
-        name: "testmempoolaccept",
-        params: &[
-            required(
-                "rawtxs",
-                Kind::List,
-                "Hex-encoded signed transactions, parents before children",
-            ),
-            MAX_FEE_RATE,
-        ],
-        description: "Tests whether the mempool would accept the transactions, without submitting \
-            them. Each may spend outputs of earlier ones.",
-        result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \
-            \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \
-            \"package-error\"?: \"str\"}, ...] (array)",
-        run: testmempoolaccept,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] = &[&SUBMITPACKAGE, &TESTMEMPOOLACCEPT];
 
-fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
+pub(crate) const SUBMITPACKAGE: Method<SubmitPackage> = Method {
+    name: "submitpackage",
+    params: &[
+        required(
+            "package",
+            Kind::List,
+            "Hex-encoded signed transactions: the unconfirmed parents, followed by their child",
+        ),
+        MAX_FEE_RATE,
+        MAX_BURN_AMOUNT,
+    ],
+    description: "Submits a child and its parents to the mempool. Parents below the minimum \
+        fee rate are accepted if the child pays for them.",
+    run: submitpackage,
+};
+
+pub(crate) const TESTMEMPOOLACCEPT: Method<Vec<MempoolAcceptEntry>> = Method {
+    name: "testmempoolaccept",
+    params: &[
+        required("rawtxs", Kind::List, "Hex-encoded signed transactions, parents before children"),
+        MAX_FEE_RATE,
+    ],
+    description: "Tests whether the mempool would accept the transactions, without submitting \
+        them. Each may spend outputs of earlier ones.",
+    run: testmempoolaccept,
+};
+
+fn testmempoolaccept(call: &Call<'_>) -> RpcResult<Vec<MempoolAcceptEntry>> {
     let submissions = parse_submissions(call, "rawtxs")?;
     let txids: Vec<Txid> = submissions.iter().map(|submission| submission.tx.txid()).collect();
     if let Some(error) = Policy::package_error(&submissions, &txids) {
@@ -62,7 +56,7 @@ fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
                 ..MempoolAcceptEntry::untested(*txid)
             })
             .collect();
-        return Ok(json!(entries));
+        return Ok(entries);
     }
 
     let responses = call.context.mempool.test_accept_blocking(submissions);
@@ -78,7 +72,7 @@ fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
             has_rejection = response.is_err();
         }
     }
-    Ok(json!(entries))
+    Ok(entries)
 }
 
 /// The entry of `testmempoolaccept` for a transaction that the mempool has tested.
@@ -117,7 +111,7 @@ fn individual_fees(txid: Txid, accepted: &Accepted) -> EffectiveFees {
     effective_fees(accepted.fee, rate, &[txid])
 }
 
-fn submitpackage(call: &Call<'_>) -> RpcResult {
+fn submitpackage(call: &Call<'_>) -> RpcResult<SubmitPackage> {
     // The amount has no effect, but must be valid.
     call.args.amount(MAX_BURN_AMOUNT.name)?;
     let submissions = parse_submissions(call, "package")?;
@@ -129,29 +123,24 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
         ));
     }
     if let Some(error) = Policy::package_error(&submissions, &txids) {
-        let entry = |txid: &Txid| {
-            let entry = json!({ "txid": txid, "error": "package-not-validated" });
-            (txid.to_string(), entry)
-        };
-        let entries: Map<String, Value> = txids.iter().map(entry).collect();
-        return Ok(
-            json!({ "package_msg": error, "tx-results": entries, "replaced-transactions": [] }),
-        );
+        let entry = |txid| (txid, PackageEntry::rejected(txid, "package-not-validated".to_owned()));
+        return Ok(SubmitPackage {
+            package_msg: error,
+            // The error may be that the package contains a transaction twice.
+            tx_results: txids.into_iter().unique().map(entry).collect(),
+            replaced_transactions: Vec::new(),
+        });
     }
 
     let outcome = call.context.mempool.submit_package_blocking(submissions);
     let message =
         if outcome.results.iter().all(Result::is_ok) { "success" } else { "transaction failed" };
-    let entries: Map<String, Value> = txids
+    let tx_results = txids
         .iter()
         .zip(&outcome.results)
-        .map(|(txid, response)| (txid.to_string(), package_entry(txid, response, &outcome)))
+        .map(|(txid, response)| (*txid, package_entry(txid, response, &outcome)))
         .collect();
-    Ok(json!({
-        "package_msg": message,
-        "tx-results": entries,
-        "replaced-transactions": outcome.replaced,
-    }))
+    Ok(SubmitPackage { package_msg: message, tx_results, replaced_transactions: outcome.replaced })
 }
 
 /// One transaction's entry in the `tx-results` of `submitpackage`.
@@ -159,24 +148,24 @@ fn package_entry(
     txid: &Txid,
     response: &Result<Accepted, RejectError>,
     outcome: &PackageResult,
-) -> Value {
+) -> PackageEntry {
     let accepted = match response {
         Ok(accepted) => accepted,
         Err(error) => {
             let error = format!("{}, {error}", error.reject_reason());
-            return json!({ "txid": txid, "error": error });
+            return PackageEntry::rejected(*txid, error);
         }
     };
     let fees = match outcome.rate {
         Some(rate) if outcome.accepted_as_package.contains(txid) => {
-            json!(effective_fees(accepted.fee, rate, &outcome.accepted_as_package))
+            PackageFees::New(effective_fees(accepted.fee, rate, &outcome.accepted_as_package))
         }
-        Some(_) | None if accepted.is_new => json!(individual_fees(*txid, accepted)),
+        Some(_) | None if accepted.is_new => PackageFees::New(individual_fees(*txid, accepted)),
         // For a transaction that was already in the mempool, Bitcoin Core reports only the base
         // fee.
-        Some(_) | None => json!({ "base": amount(accepted.fee) }),
+        Some(_) | None => PackageFees::Known(BaseFee { base: DecimalAmount(accepted.fee) }),
     };
-    json!({ "txid": txid, "vsize": accepted.size, "fees": fees })
+    PackageEntry { txid: *txid, vsize: Some(accepted.size), fees: Some(fees), error: None }
 }
 
 /// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.

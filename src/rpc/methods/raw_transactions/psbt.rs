@@ -4,15 +4,17 @@ use quarry_core::primitives::{Encode, Transaction, Txid};
 use quarry_wallet::psbt::version2::PsbtVersion;
 use quarry_wallet::psbt::without_signatures;
 use quarry_wallet::{InputState, Psbt};
-use serde_json::{Value, json};
 
 use crate::error::{RpcError, db_read};
 use crate::json::raw_transaction::{
     INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size,
     decode_unfunded,
 };
+use crate::results::{FinalizePsbt, ProcessPsbt, PsbtBase64};
 use crate::schema::arguments::Arguments;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// Maximum total size of the previous transactions added to one PSBT. Each input embeds a whole
 /// transaction, so a request could otherwise exhaust memory at a cost of 42 bytes per input.
@@ -22,42 +24,36 @@ pub(crate) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded 
 
 pub(crate) const PSBT_VERSION: Param =
     optional("psbt_version", Kind::Integer, "The PSBT version: 0 (BIP174) or 2 (BIP370)")
-        .with_default("0");
+        .with_default(DefaultValue::Integer(0));
 
-pub(crate) const CREATEPSBT: Method = Method {
+pub(crate) const CREATEPSBT: Method<PsbtBase64> = Method {
     name: "createpsbt",
     params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION, PSBT_VERSION],
     description: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
-    result: "\"str\" (string) the base64-encoded PSBT",
     run: createpsbt,
 };
 
-pub(crate) const CONVERTTOPSBT: Method = Method {
+pub(crate) const CONVERTTOPSBT: Method<PsbtBase64> = Method {
     name: "converttopsbt",
     params: &[
         required("hexstring", Kind::Text, "The hex-encoded transaction"),
-        optional(
-            "permitsigdata",
-            Kind::Boolean,
-            "Discard any signatures instead of failing (default: false)",
-        ),
+        optional("permitsigdata", Kind::Boolean, "Discard any signatures instead of failing")
+            .with_default(DefaultValue::Boolean(false)),
         ISWITNESS,
         PSBT_VERSION,
     ],
     description: "Converts a raw transaction to a PSBT.",
-    result: "\"str\" (string) the base64-encoded PSBT",
     run: converttopsbt,
 };
 
-pub(crate) const COMBINEPSBT: Method = Method {
+pub(crate) const COMBINEPSBT: Method<PsbtBase64> = Method {
     name: "combinepsbt",
     params: &[required("txs", Kind::List, "Base64-encoded PSBTs of the same transaction")],
     description: "Combines several PSBTs of the same transaction into one.",
-    result: "\"str\" (string) the base64-encoded PSBT",
     run: combinepsbt,
 };
 
-pub(crate) const JOINPSBTS: Method = Method {
+pub(crate) const JOINPSBTS: Method<PsbtBase64> = Method {
     name: "joinpsbts",
     params: &[required(
         "txs",
@@ -67,32 +63,27 @@ pub(crate) const JOINPSBTS: Method = Method {
     .with_example(r#"["PSBT1", "PSBT2"]"#)],
     description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without \
         signatures.",
-    result: "\"str\" (string) the base64-encoded PSBT",
     run: joinpsbts,
 };
 
-pub(crate) const FINALIZEPSBT: Method = Method {
+pub(crate) const FINALIZEPSBT: Method<FinalizePsbt> = Method {
     name: "finalizepsbt",
     params: &[
         PSBT,
-        optional(
-            "extract",
-            Kind::Boolean,
-            "Return the final transaction if the PSBT is complete (default: true)",
-        ),
+        optional("extract", Kind::Boolean, "Return the final transaction if the PSBT is complete")
+            .with_default(DefaultValue::Boolean(true)),
     ],
     description: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction \
         ready for sendrawtransaction.",
-    result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
     run: finalizepsbt,
 };
 
 /// Reads the [`PSBT_VERSION`] argument or option.
 pub(crate) fn psbt_version(args: &Arguments<'_>) -> Result<PsbtVersion, RpcError> {
-    match args.integer::<i64>(PSBT_VERSION.name)? {
-        None | Some(0) => Ok(PsbtVersion::V0),
-        Some(2) => Ok(PsbtVersion::V2),
-        Some(_) => Err(RpcError::invalid_parameter("The PSBT version can only be 2 or 0")),
+    match args.integer_or_default::<i64>(PSBT_VERSION.name)? {
+        0 => Ok(PsbtVersion::V0),
+        2 => Ok(PsbtVersion::V2),
+        _ => Err(RpcError::invalid_parameter("The PSBT version can only be 2 or 0")),
     }
 }
 
@@ -143,12 +134,12 @@ fn find_transaction(call: &Call<'_>, txid: Txid) -> Result<Option<Transaction>, 
 
 /// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
 /// just signed ones, because clients then expect `hex`.
-pub(crate) fn signing_result(psbt: &Psbt) -> Value {
-    let mut response = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
-    if let Some(tx) = psbt.extract() {
-        response["hex"] = json!(hex::encode(tx.to_bytes()));
+pub(crate) fn signing_result(psbt: &Psbt) -> ProcessPsbt {
+    ProcessPsbt {
+        psbt: psbt.to_text(),
+        complete: psbt.is_complete(),
+        hex: psbt.extract().map(|tx| hex::encode(tx.to_bytes())),
     }
-    response
 }
 
 /// The signing state of each input.
@@ -176,21 +167,21 @@ pub(crate) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, Rpc
     Ok(psbt.is_complete())
 }
 
-fn createpsbt(call: &Call<'_>) -> RpcResult {
+fn createpsbt(call: &Call<'_>) -> RpcResult<PsbtBase64> {
     let replaceable = call.args.boolean(REPLACEABLE.name);
     let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
-    Ok(json!(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
+    Ok(PsbtBase64(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
 }
 
-fn converttopsbt(call: &Call<'_>) -> RpcResult {
+fn converttopsbt(call: &Call<'_>) -> RpcResult<PsbtBase64> {
     let mut tx = decode_unfunded(call.args.required_text("hexstring")?)?;
-    if call.args.boolean("permitsigdata").unwrap_or(false) {
+    if call.args.boolean_or_default("permitsigdata")? {
         tx = without_signatures(tx);
     }
-    Ok(json!(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
+    Ok(PsbtBase64(Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()))
 }
 
-fn combinepsbt(call: &Call<'_>) -> RpcResult {
+fn combinepsbt(call: &Call<'_>) -> RpcResult<PsbtBase64> {
     let list = call.args.list("txs").unwrap_or_default();
     let mut combined: Option<Psbt> = None;
     for value in list {
@@ -205,10 +196,10 @@ fn combinepsbt(call: &Call<'_>) -> RpcResult {
     }
     let combined =
         combined.ok_or_else(|| RpcError::invalid_parameter("Parameter 'txs' cannot be empty"))?;
-    Ok(json!(combined.to_text()))
+    Ok(PsbtBase64(combined.to_text()))
 }
 
-fn joinpsbts(call: &Call<'_>) -> RpcResult {
+fn joinpsbts(call: &Call<'_>) -> RpcResult<PsbtBase64> {
     let texts = call.args.required_texts("txs")?;
     if texts.len() < 2 {
         return Err(RpcError::invalid_parameter("At least two PSBTs are required to join PSBTs."));
@@ -224,15 +215,13 @@ fn joinpsbts(call: &Call<'_>) -> RpcResult {
     }
     let mut shuffle_salt = [0_u8; 32];
     getrandom::fill(&mut shuffle_salt).map_err(RpcError::internal)?;
-    Ok(json!(Psbt::join(&parts, &shuffle_salt)?.to_text()))
+    Ok(PsbtBase64(Psbt::join(&parts, &shuffle_salt)?.to_text()))
 }
 
-fn finalizepsbt(call: &Call<'_>) -> RpcResult {
+fn finalizepsbt(call: &Call<'_>) -> RpcResult<FinalizePsbt> {
     let mut psbt = psbt_argument(call)?;
-    let extract = call.args.boolean("extract").unwrap_or(true);
+    let extract = call.args.boolean_or_default("extract")?;
     let complete = finalize_all(call, &mut psbt)?;
-    match psbt.extract().filter(|_| extract) {
-        Some(tx) => Ok(json!({ "hex": hex::encode(tx.to_bytes()), "complete": complete })),
-        None => Ok(json!({ "psbt": psbt.to_text(), "complete": complete })),
-    }
+    let hex = psbt.extract().filter(|_| extract).map(|tx| hex::encode(tx.to_bytes()));
+    Ok(FinalizePsbt { psbt: hex.is_none().then(|| psbt.to_text()), hex, complete })
 }

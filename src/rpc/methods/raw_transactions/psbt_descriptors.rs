@@ -5,15 +5,15 @@ use std::collections::{HashMap, HashSet};
 use quarry_core::keys::SecretKey;
 use quarry_core::primitives::PubkeyHash;
 use quarry_wallet::{DerivedKey, Psbt};
-use serde_json::json;
 
 use super::psbt::{PSBT, fill_previous, finalize_all, psbt_argument, signing_result};
 use super::sign::{SIGHASH_TYPE, check_hash_type};
 use crate::error::RpcError;
 use crate::json::scan_objects::{self, ScanObject, derive_hashes};
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::results::{ProcessPsbt, PsbtBase64};
+use crate::schema::method::{Call, DefaultValue, Kind, Method, RpcResult, optional, required};
 
-pub(crate) const DESCRIPTORPROCESSPSBT: Method = Method {
+pub(crate) const DESCRIPTORPROCESSPSBT: Method<ProcessPsbt> = Method {
     name: "descriptorprocesspsbt",
     params: &[
         PSBT,
@@ -29,16 +29,16 @@ pub(crate) const DESCRIPTORPROCESSPSBT: Method = Method {
             Kind::Boolean,
             "Include BIP32 derivation paths for inputs and outputs",
         )
-        .with_default("true"),
-        optional("finalize", Kind::Boolean, "Finalize signed inputs").with_default("true"),
+        .with_default(DefaultValue::Boolean(true)),
+        optional("finalize", Kind::Boolean, "Finalize signed inputs")
+            .with_default(DefaultValue::Boolean(true)),
     ],
     description: "Updates a PSBT from the chain, the mempool and the given descriptors, and signs \
         it with their private keys. The keys are not stored.",
-    result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: descriptorprocesspsbt,
 };
 
-pub(crate) const UTXOUPDATEPSBT: Method = Method {
+pub(crate) const UTXOUPDATEPSBT: Method<PsbtBase64> = Method {
     name: "utxoupdatepsbt",
     params: &[
         PSBT,
@@ -51,7 +51,6 @@ pub(crate) const UTXOUPDATEPSBT: Method = Method {
     ],
     description: "Updates a PSBT with previous transactions from the chain and the mempool, and \
         with derivation paths from the given descriptors.",
-    result: "\"str\" (string) the base64-encoded PSBT",
     run: utxoupdatepsbt,
 };
 
@@ -64,11 +63,11 @@ struct Additions {
     signatures: bool,
 }
 
-fn descriptorprocesspsbt(call: &Call<'_>) -> RpcResult {
+fn descriptorprocesspsbt(call: &Call<'_>) -> RpcResult<ProcessPsbt> {
     let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
-    let key_origins = call.args.boolean("bip32derivs").unwrap_or(true);
-    let finalize = call.args.boolean("finalize").unwrap_or(true);
+    let key_origins = call.args.boolean_or_default("bip32derivs")?;
+    let finalize = call.args.boolean_or_default("finalize")?;
     apply_descriptors(call, &mut psbt, Additions { key_origins, signatures: true })?;
     if finalize {
         finalize_all(call, &mut psbt)?;
@@ -76,10 +75,10 @@ fn descriptorprocesspsbt(call: &Call<'_>) -> RpcResult {
     Ok(signing_result(&psbt))
 }
 
-fn utxoupdatepsbt(call: &Call<'_>) -> RpcResult {
+fn utxoupdatepsbt(call: &Call<'_>) -> RpcResult<PsbtBase64> {
     let mut psbt = psbt_argument(call)?;
     apply_descriptors(call, &mut psbt, Additions { key_origins: true, signatures: false })?;
-    Ok(json!(psbt.to_text()))
+    Ok(PsbtBase64(psbt.to_text()))
 }
 
 /// Adds the previous transactions to a PSBT, and then the `additions` of the call's descriptors.

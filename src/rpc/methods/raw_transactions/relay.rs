@@ -4,65 +4,72 @@ use std::sync::Arc;
 
 use quarry_chain::ChainReader;
 use quarry_core::primitives::{
-    Amount, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid,
+    Amount, AmountError, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid,
 };
 use quarry_mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
-use serde_json::json;
 
 use crate::error::{RpcError, code, db_read};
 use crate::json::core_types;
 use crate::json::core_types::TxView;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{GetRawTransactionResult, SentTxid};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, JsonText, Kind, Method, Param, RpcResult, optional, required,
+};
+use crate::schema::output::Output;
+
+/// The default of [`MAX_FEE_RATE`], per kvB.
+const DEFAULT_MAX_FEE_RATE: Amount = {
+    // The result is borrowed, because a constant cannot drop an `AmountError`.
+    const CHECKED: &Result<Amount, AmountError> = &Amount::from_units(Policy::DEFAULT_MAX_FEE_RATE);
+    match CHECKED {
+        Ok(rate) => *rate,
+        Err(_) => panic!("the default fee rate limit is not a valid amount"),
+    }
+};
 
 pub(crate) const MAX_FEE_RATE: Param = optional(
     "maxfeerate",
     Kind::Amount,
     "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
 )
-.with_default("0.1");
+.with_default(DefaultValue::Amount(DEFAULT_MAX_FEE_RATE));
 pub(crate) const MAX_BURN_AMOUNT: Param = optional(
     "maxburnamount",
     Kind::Amount,
     "The maximum value of provably unspendable outputs. Has no effect, as this chain allows none",
 )
-.with_default("0");
+.with_default(DefaultValue::Amount(Amount::ZERO));
 
-pub(crate) static METHODS: &[Method] = &[
-    Method {
-        name: "getrawtransaction",
-        params: &[
-            required("txid", Kind::Text, "The transaction id"),
-            optional(
-                "verbosity",
-                Kind::Verbosity,
-                "0 for hex-encoded data, 1 for an object, 2 to add the fee and prevouts",
-            )
-            .with_default("0")
-            .with_alias("verbose"),
-            optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
-        ],
-        description: "Returns a transaction from the mempool, the active chain or the given \
-            block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
-        result: "\"hex\" (string), or {\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \
-            \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \
-            \"vout\": [{...}, ...], \"fee\"?: n, \"hex\": \"hex\", \
-            \"in_active_chain\"?: true|false (present if blockhash is given), \
-            \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: n, \"blocktime\"?: n} \
-            (object)",
-        run: getrawtransaction,
-    },
-    Method {
-        name: "sendrawtransaction",
-        params: &[
-            required("hexstring", Kind::Text, "The hex-encoded signed transaction"),
-            MAX_FEE_RATE,
-            MAX_BURN_AMOUNT,
-        ],
-        description: "Submits a signed transaction to the mempool and relays it to peers.",
-        result: "\"hex\" (string) the transaction id",
-        run: sendrawtransaction,
-    },
-];
+pub(crate) static METHODS: &[&AnyMethod] = &[&GETRAWTRANSACTION, &SENDRAWTRANSACTION];
+
+pub(crate) const GETRAWTRANSACTION: Method<JsonText<GetRawTransactionResult>> = Method {
+    name: "getrawtransaction",
+    params: &[
+        required("txid", Kind::Text, "The transaction id"),
+        optional(
+            "verbosity",
+            Kind::Verbosity,
+            "0 for hex-encoded data, 1 for an object, 2 to add the fee and prevouts",
+        )
+        .with_default(DefaultValue::Integer(0))
+        .with_alias("verbose"),
+        optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
+    ],
+    description: "Returns a transaction from the mempool, the active chain or the given \
+        block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
+    run: getrawtransaction,
+};
+
+pub(crate) const SENDRAWTRANSACTION: Method<SentTxid> = Method {
+    name: "sendrawtransaction",
+    params: &[
+        required("hexstring", Kind::Text, "The hex-encoded signed transaction"),
+        MAX_FEE_RATE,
+        MAX_BURN_AMOUNT,
+    ],
+    description: "Submits a signed transaction to the mempool and relays it to peers.",
+    run: sendrawtransaction,
+};
 
 /// A transaction and its location.
 struct LocatedTx {
@@ -80,16 +87,16 @@ struct BlockPosition {
     index: usize,
 }
 
-fn getrawtransaction(call: &Call<'_>) -> RpcResult {
+fn getrawtransaction(call: &Call<'_>) -> RpcResult<JsonText<GetRawTransactionResult>> {
     let txid = call.args.required_txid("txid")?;
-    let verbosity = call.args.verbosity("verbosity", 0)?;
+    let verbosity = call.args.verbosity("verbosity")?;
     let requested_block = call.args.block_hash("blockhash")?;
     let located = match requested_block {
         Some(hash) => find_in_block(call, txid, hash)?,
         None => find(call, txid)?,
     };
     if verbosity == 0 {
-        return call.hex_result(&located.tx.to_bytes());
+        return Ok(JsonText::hex(&located.tx.to_bytes()));
     }
 
     let spent = if verbosity >= 2 { spent_coins(&located)? } else { None };
@@ -101,7 +108,7 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
         result.in_active_chain = requested_block.is_some().then_some(info.in_active_chain);
         core_types::put_block_fields(&mut result, &info, &located.view.tip());
     }
-    call.typed_result(&result)
+    JsonText::of(&GetRawTransactionResult::Decoded(Box::new(result)))
 }
 
 /// Finds a transaction in the active chain or the mempool. The first attempt uses the mempool's
@@ -180,16 +187,21 @@ fn spent_coins(located: &LocatedTx) -> Result<Option<Vec<Coin>>, RpcError> {
     Ok(undo.spent.get(start..start + tx.inputs.len()).map(<[Coin]>::to_vec))
 }
 
-fn sendrawtransaction(call: &Call<'_>) -> RpcResult {
+fn sendrawtransaction(call: &Call<'_>) -> RpcResult<SentTxid> {
     // A single call is a batch of one, which yields exactly one result.
-    send_batch(std::slice::from_ref(call))
+    submit_all(std::slice::from_ref(call))
         .pop()
         .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
 }
 
-/// Batch handler for `sendrawtransaction`. Submits the transactions together and in order, so that
-/// their signatures are verified in parallel.
-pub(crate) fn send_batch(calls: &[Call<'_>]) -> Vec<RpcResult> {
+/// Batch handler for `sendrawtransaction`. Returns the JSON text of each result.
+pub(crate) fn send_batch(calls: &[Call<'_>]) -> Vec<RpcResult<String>> {
+    submit_all(calls).into_iter().map(|result| result.and_then(SentTxid::into_json)).collect()
+}
+
+/// Submits the calls' transactions together and in order, so that their signatures are verified in
+/// parallel.
+fn submit_all(calls: &[Call<'_>]) -> Vec<RpcResult<SentTxid>> {
     let Some(first) = calls.first() else {
         return Vec::new();
     };
@@ -203,7 +215,7 @@ pub(crate) fn send_batch(calls: &[Call<'_>]) -> Vec<RpcResult> {
     let mut results = Vec::with_capacity(submissions.len());
     for submission in submissions {
         results.push(submission.and_then(|_| match outcomes.next() {
-            Some(Ok(accepted)) => Ok(json!(accepted.txid)),
+            Some(Ok(accepted)) => Ok(SentTxid(accepted.txid)),
             Some(Err(error)) => Err(rejected(&error)),
             None => Err(rejected(&RejectError::Stopped)),
         }));
@@ -225,8 +237,7 @@ fn parse_submission(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
 
 /// The call's `maxfeerate` in sat/kvB; `None` for no limit.
 pub(crate) fn max_fee_rate(call: &Call<'_>) -> Result<Option<u64>, RpcError> {
-    let given = call.args.amount(MAX_FEE_RATE.name)?;
-    let rate = given.map_or(Policy::DEFAULT_MAX_FEE_RATE, Amount::units);
+    let rate = call.args.amount_or_default(MAX_FEE_RATE.name)?.units();
     // Such a value is probably an absolute fee passed by mistake (Bitcoin Core, `ParseFeeRate`).
     if rate >= COIN {
         return Err(RpcError::invalid_parameter(

@@ -8,13 +8,15 @@ use quarry_core::primitives::{
 };
 use quarry_core::util::input::trim;
 use quarry_wallet::service::spend;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::error::{RpcError, code};
 use crate::json::raw_transaction::{check_size, decode, is_signed, outpoint};
 use crate::results::{SignRawTransaction, SigningError};
 use crate::schema::arguments::amount_of;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 pub(crate) const PREVTXS: Param = optional(
     "prevtxs",
@@ -27,13 +29,10 @@ pub(crate) const SIGHASH_TYPE: Param = optional(
     "sighashtype",
     Kind::Text,
     "The signature hash type: only \"ALL\" and \"DEFAULT\" are supported",
-);
+)
+.with_default(DefaultValue::Text("ALL"));
 
-pub(crate) const SIGN_RESULT: &str = "{\"hex\": \"hex\", \"complete\": true|false, \
-    \"errors\"?: [{\"txid\": \"hex\", \"vout\": n, \"witness\": [...], \"scriptSig\": \"hex\", \
-    \"sequence\": n, \"error\": \"str\"}, ...]} (object)";
-
-pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
+pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method<SignRawTransaction> = Method {
     name: "signrawtransactionwithkey",
     params: &[
         required("hexstring", Kind::Text, "The hex-encoded transaction"),
@@ -42,7 +41,6 @@ pub(crate) const SIGNRAWTRANSACTIONWITHKEY: Method = Method {
         SIGHASH_TYPE,
     ],
     description: "Signs the inputs of a raw transaction with the given private keys.",
-    result: SIGN_RESULT,
     run: signrawtransactionwithkey,
 };
 
@@ -56,9 +54,9 @@ pub(crate) fn parse_private_key(call: &Call<'_>, text: &str) -> Result<SecretKey
 
 /// Rejects any `sighashtype` other than `SIGHASH_ALL`.
 pub(crate) fn check_hash_type(call: &Call<'_>) -> Result<(), RpcError> {
-    match call.args.text("sighashtype") {
-        None | Some("ALL" | "DEFAULT") => Ok(()),
-        Some(_) => Err(RpcError::invalid_parameter("Invalid sighashtype: only ALL is supported")),
+    match call.args.text_or_default(SIGHASH_TYPE.name)? {
+        "ALL" | "DEFAULT" => Ok(()),
+        _ => Err(RpcError::invalid_parameter("Invalid sighashtype: only ALL is supported")),
     }
 }
 
@@ -113,7 +111,7 @@ pub(crate) fn sign(
     call: &Call<'_>,
     mut tx: Transaction,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, RpcError>,
-) -> RpcResult {
+) -> RpcResult<SignRawTransaction> {
     check_hash_type(call)?;
     check_size(&tx, call.context.spec())?;
     let coins = spent_coins(call, &tx)?;
@@ -136,11 +134,7 @@ pub(crate) fn sign(
         }
     }
 
-    Ok(json!(SignRawTransaction {
-        hex: hex::encode(tx.to_bytes()),
-        complete: errors.is_empty(),
-        errors,
-    }))
+    Ok(SignRawTransaction { hex: hex::encode(tx.to_bytes()), complete: errors.is_empty(), errors })
 }
 
 fn signing_error(input: &TxIn, message: &str) -> SigningError {
@@ -154,7 +148,7 @@ fn signing_error(input: &TxIn, message: &str) -> SigningError {
     }
 }
 
-fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult {
+fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult<SignRawTransaction> {
     let tx = decode(call.args.required_text("hexstring")?)?;
     let mut keys = HashMap::new();
     for value in call.args.list("privkeys").unwrap_or_default() {

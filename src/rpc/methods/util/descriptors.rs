@@ -1,23 +1,20 @@
 //! Descriptor methods that need no wallet.
 
 use quarry_wallet::Descriptor;
-use serde_json::{Value, json};
 
 use crate::error::RpcError;
 use crate::json::scan_objects::{UNRANGED, check_length, parse_range};
+use crate::results::{DeriveAddressesResult, GetDescriptorInfo};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
-pub(crate) const GETDESCRIPTORINFO: Method = Method {
+pub(crate) const GETDESCRIPTORINFO: Method<GetDescriptorInfo> = Method {
     name: "getdescriptorinfo",
     params: &[required("descriptor", Kind::Text, "The descriptor")],
     description: "Analyzes a descriptor and returns its public form and checksum.",
-    result: "{\"descriptor\": \"str\", \"multipath_expansion\"?: [\"str\", ...], \
-        \"checksum\": \"str\", \"isrange\": true|false, \"issolvable\": true|false, \
-        \"hasprivatekeys\": true|false} (object)",
     run: getdescriptorinfo,
 };
 
-pub(crate) const DERIVEADDRESSES: Method = Method {
+pub(crate) const DERIVEADDRESSES: Method<DeriveAddressesResult> = Method {
     name: "deriveaddresses",
     params: &[
         required("descriptor", Kind::Text, "The descriptor, with checksum"),
@@ -28,31 +25,26 @@ pub(crate) const DERIVEADDRESSES: Method = Method {
         ),
     ],
     description: "Derives the addresses of a descriptor.",
-    result: "[\"str\", ...] (array), or [[\"str\", ...], ...] (array) one array per path of a \
-        multipath descriptor",
     run: deriveaddresses,
 };
 
-fn getdescriptorinfo(call: &Call<'_>) -> RpcResult {
+fn getdescriptorinfo(call: &Call<'_>) -> RpcResult<GetDescriptorInfo> {
     let text = call.args.required_text("descriptor")?;
     let spec = call.context.spec();
     let descriptors = Descriptor::parse_all(text, spec)?;
     let texts: Vec<String> =
         descriptors.iter().map(|descriptor| descriptor.to_text(spec)).collect();
-    let mut info = json!({
-        "descriptor": texts.first(),
-        "checksum": Descriptor::checksum_of(text)?,
-        "isrange": descriptors.iter().any(Descriptor::is_ranged),
-        "issolvable": descriptors.iter().any(Descriptor::is_solvable),
-        "hasprivatekeys": descriptors.iter().any(Descriptor::has_secret),
-    });
-    if texts.len() > 1 {
-        info["multipath_expansion"] = json!(texts);
-    }
-    Ok(info)
+    Ok(GetDescriptorInfo {
+        descriptor: texts.first().cloned().expect("a descriptor has at least one path"),
+        checksum: Descriptor::checksum_of(text)?,
+        isrange: descriptors.iter().any(Descriptor::is_ranged),
+        issolvable: descriptors.iter().any(Descriptor::is_solvable),
+        hasprivatekeys: descriptors.iter().any(Descriptor::has_secret),
+        multipath_expansion: (texts.len() > 1).then_some(texts),
+    })
 }
 
-fn deriveaddresses(call: &Call<'_>) -> RpcResult {
+fn deriveaddresses(call: &Call<'_>) -> RpcResult<DeriveAddressesResult> {
     let text = call.args.required_text("descriptor")?;
     let descriptors = Descriptor::parse_checked(text, call.context.spec())?;
     let is_ranged = descriptors.iter().any(Descriptor::is_ranged);
@@ -72,12 +64,14 @@ fn deriveaddresses(call: &Call<'_>) -> RpcResult {
     };
     check_length(&descriptors, &range)?;
 
-    let addresses_of = |descriptor: &Descriptor| -> Value {
+    let addresses_of = |descriptor: &Descriptor| -> Vec<String> {
         let hashes = descriptor.hashes(range.start, range.end);
-        hashes.into_iter().map(|hash| json!(call.context.address(hash))).collect()
+        hashes.into_iter().map(|hash| call.context.address(hash)).collect()
     };
     match descriptors.as_slice() {
-        [descriptor] => Ok(addresses_of(descriptor)),
-        multipath => Ok(multipath.iter().map(addresses_of).collect()),
+        [descriptor] => Ok(DeriveAddressesResult::SinglePath(addresses_of(descriptor))),
+        multipath => {
+            Ok(DeriveAddressesResult::Multipath(multipath.iter().map(addresses_of).collect()))
+        }
     }
 }

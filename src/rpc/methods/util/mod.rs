@@ -6,12 +6,15 @@ pub(crate) mod messages;
 use quarry_core::keys::Address;
 use quarry_core::primitives::Script;
 use quarry_mempool::MAX_TARGET;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use crate::error::{RpcError, code};
-use crate::json::amount::{amount, capped_amount};
+use crate::json::amount::capped_amount;
+use crate::results::{DecimalAmount, EstimateSmartFee, GetIndexInfo, IndexStatus, ValidateAddress};
 use crate::schema::arguments::amount_of;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::schema::method::{
+    AnyMethod, Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// Largest accepted `conf_target`, the horizon of Bitcoin Core's estimator.
 const MAX_CONF_TARGET: u32 = 1008;
@@ -21,92 +24,95 @@ pub(crate) const ESTIMATE_MODE: Param = optional(
     Kind::Text,
     "\"unset\", \"economical\" or \"conservative\"; all modes give the same estimate",
 )
-.with_default(r#""unset""#);
+.with_default(DefaultValue::Text("unset"));
 
-pub(crate) static METHODS: &[Method] = &[
-    descriptors::DERIVEADDRESSES,
-    descriptors::GETDESCRIPTORINFO,
-    messages::SIGNMESSAGEWITHPRIVKEY,
-    messages::VERIFYMESSAGE,
-    Method {
-        name: "estimatesmartfee",
-        params: &[
-            required(
-                "conf_target",
-                Kind::Integer,
-                "The confirmation target in blocks (1 to 1008); targets above 48 are treated as 48",
-            ),
-            ESTIMATE_MODE,
-        ],
-        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target \
-            blocks. If no transaction met that target, estimates for the shortest target that was \
-            met. On regtest, `setfeeestimate` can set the result.",
-        result: "{\"feerate\": n, \"blocks\": n}, or {\"errors\": [...], \"blocks\": n} (object)",
-        run: estimatesmartfee,
-    },
-    Method {
-        name: "getindexinfo",
-        params: &[optional("index_name", Kind::Text, "Return only this index")],
-        description: "Returns the status of the indexes. They are written atomically with each \
-            block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history \
-            of every address, and also serves as `txospenderindex`.",
-        result: "{\"<name>\": {\"synced\": true|false, \"best_block_height\": n}, ...} (object)",
-        run: getindexinfo,
-    },
-    Method {
-        name: "setfeeestimate",
-        params: &[optional(
-            "fee_rate",
-            Kind::Amount,
-            "The fee rate in sat/vB, with up to 3 decimals. Omit it or pass null to return to the \
-             estimator",
-        )],
-        description: "Quarry: sets the fee estimate for every confirmation target (regtest only). \
-            It applies to `estimatesmartfee`, the wallet's `conf_target` and Esplora's \
-            `/fee-estimates` until the node stops. The mempool's minimum fee does not change.",
-        result: "null",
-        run: setfeeestimate,
-    },
-    Method {
-        name: "setmocktime",
-        params: &[required(
-            "timestamp",
-            Kind::Integer,
-            "Unix time, or 0 to return to the system clock",
-        )],
-        description: "Freezes the node's clock at the given time (regtest only).",
-        result: "null",
-        run: setmocktime,
-    },
-    Method {
-        name: "validateaddress",
-        params: &[required("address", Kind::Text, "The address to validate")],
-        description: "Validates an address. If it is invalid, `error` gives the reason.",
-        result: "{\"isvalid\": true|false, \"address\"?: \"str\", \"scriptPubKey\"?: \"hex\", \
-            \"isscript\"?: true|false, \"iswitness\"?: true|false, \"error\"?: \"str\", \
-            \"error_locations\"?: [n, ...]} (object)",
-        run: validateaddress,
-    },
+pub(crate) static METHODS: &[&AnyMethod] = &[
+    &descriptors::DERIVEADDRESSES,
+    &descriptors::GETDESCRIPTORINFO,
+    &messages::SIGNMESSAGEWITHPRIVKEY,
+    &messages::VERIFYMESSAGE,
+    &ESTIMATESMARTFEE,
+    &GETINDEXINFO,
+    &SETFEEESTIMATE,
+    &SETMOCKTIME,
+    &VALIDATEADDRESS,
 ];
 
-fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
+pub(crate) const ESTIMATESMARTFEE: Method<EstimateSmartFee> = Method {
+    name: "estimatesmartfee",
+    params: &[
+        required(
+            "conf_target",
+            Kind::Integer,
+            "The confirmation target in blocks (1 to 1008); targets above 48 are treated as 48",
+        ),
+        ESTIMATE_MODE,
+    ],
+    description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target \
+        blocks. If no transaction met that target, estimates for the shortest target that was \
+        met. On regtest, `setfeeestimate` can set the result.",
+    run: estimatesmartfee,
+};
+
+pub(crate) const GETINDEXINFO: Method<GetIndexInfo> = Method {
+    name: "getindexinfo",
+    params: &[optional("index_name", Kind::Text, "Return only this index")],
+    description: "Returns the status of the indexes.",
+    run: getindexinfo,
+};
+
+pub(crate) const SETFEEESTIMATE: Method<()> = Method {
+    name: "setfeeestimate",
+    params: &[optional(
+        "fee_rate",
+        Kind::Amount,
+        "The fee rate in sat/vB, with up to 3 decimals. Omit it or pass null to return to the \
+         estimator",
+    )],
+    description: "Quarry: sets the fee estimate for every confirmation target (regtest only). \
+        It applies to `estimatesmartfee`, the wallet's `conf_target` and Esplora's \
+        `/fee-estimates` until the node stops. The mempool's minimum fee does not change.",
+    run: setfeeestimate,
+};
+
+pub(crate) const SETMOCKTIME: Method<()> = Method {
+    name: "setmocktime",
+    params: &[required(
+        "timestamp",
+        Kind::Integer,
+        "Unix time, or 0 to return to the system clock",
+    )],
+    description: "Freezes the node's clock at the given time (regtest only).",
+    run: setmocktime,
+};
+
+pub(crate) const VALIDATEADDRESS: Method<ValidateAddress> = Method {
+    name: "validateaddress",
+    params: &[required("address", Kind::Text, "The address to validate")],
+    description: "Validates an address.",
+    run: validateaddress,
+};
+
+fn estimatesmartfee(call: &Call<'_>) -> RpcResult<EstimateSmartFee> {
     let target: u32 = call.args.required_integer("conf_target")?;
     let target = conf_target(Some(target.into()))?;
     check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
     let block_size = call.context.reader().spec().max_block_size;
     match call.context.mempool.estimate_fee_blocking(target, block_size)? {
-        Some(estimate) => Ok(json!({
-            "feerate": amount(capped_amount(estimate.rate)),
-            "blocks": estimate.blocks,
-        })),
-        None => Ok(json!({
-            "errors": ["Insufficient data or no feerate found"],
-            "blocks": target,
-        })),
+        Some(estimate) => Ok(EstimateSmartFee {
+            feerate: Some(DecimalAmount(capped_amount(estimate.rate))),
+            errors: None,
+            blocks: estimate.blocks,
+        }),
+        None => Ok(EstimateSmartFee {
+            feerate: None,
+            errors: Some(vec!["Insufficient data or no feerate found"]),
+            blocks: target,
+        }),
     }
 }
 
-fn setfeeestimate(call: &Call<'_>) -> RpcResult {
+fn setfeeestimate(call: &Call<'_>) -> RpcResult<()> {
     if !call.context.spec().is_regtest() {
         let message = "The fee estimate can be set only for regression testing (--chain regtest)";
         return Err(RpcError::new(code::MISC_ERROR, message));
@@ -116,7 +122,7 @@ fn setfeeestimate(call: &Call<'_>) -> RpcResult {
         RpcError::wrong_type(message)
     })?;
     call.context.mempool.set_fixed_fee_estimate(rate);
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Converts a `fee_rate` argument, in sat/vB with up to 3 decimals, to sat/kvB.
@@ -157,19 +163,17 @@ pub(crate) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> 
     }
 }
 
-fn getindexinfo(call: &Call<'_>) -> RpcResult {
+fn getindexinfo(call: &Call<'_>) -> RpcResult<GetIndexInfo> {
     let height = call.context.reader().tip().height;
     let wanted = call.args.text("index_name").filter(|name| !name.is_empty());
-    let mut indexes = Map::new();
-    for name in ["txindex", "txospenderindex", "addressindex"] {
-        if wanted.is_none_or(|wanted| wanted == name) {
-            indexes.insert(name.to_owned(), json!({ "synced": true, "best_block_height": height }));
-        }
-    }
-    Ok(Value::Object(indexes))
+    let indexes = ["txindex", "txospenderindex", "addressindex"]
+        .into_iter()
+        .filter(|name| wanted.is_none_or(|wanted| wanted == *name))
+        .map(|name| (name, IndexStatus { synced: true, best_block_height: height }));
+    Ok(GetIndexInfo(indexes.collect()))
 }
 
-fn setmocktime(call: &Call<'_>) -> RpcResult {
+fn setmocktime(call: &Call<'_>) -> RpcResult<()> {
     let time: i64 = call.args.required_integer("timestamp")?;
     let Some(clock) = &call.context.mock_time else {
         let message = "setmocktime is for regression testing (--chain regtest) only";
@@ -182,23 +186,25 @@ fn setmocktime(call: &Call<'_>) -> RpcResult {
         ))
     })?;
     clock.set(time.into());
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn validateaddress(call: &Call<'_>) -> RpcResult {
+fn validateaddress(call: &Call<'_>) -> RpcResult<ValidateAddress> {
     let text = call.args.required_text("address")?;
     Ok(match Address::parse(text, call.context.spec().address_version) {
-        Ok(address) => json!({
-            "isvalid": true,
-            "address": address.to_string(),
-            "scriptPubKey": hex::encode(Script::p2pkh(&address.pubkey_hash()).as_bytes()),
-            "isscript": false,
-            "iswitness": false,
-        }),
-        Err(error) => json!({
-            "isvalid": false,
-            "error_locations": [],
-            "error": error.to_string(),
-        }),
+        Ok(address) => ValidateAddress {
+            isvalid: true,
+            address: Some(address.to_string()),
+            script_pubkey: Some(hex::encode(Script::p2pkh(&address.pubkey_hash()).as_bytes())),
+            isscript: Some(false),
+            iswitness: Some(false),
+            ..ValidateAddress::default()
+        },
+        Err(error) => ValidateAddress {
+            isvalid: false,
+            error_locations: Some(Vec::new()),
+            error: Some(error.to_string()),
+            ..ValidateAddress::default()
+        },
     })
 }

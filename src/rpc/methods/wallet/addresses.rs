@@ -7,91 +7,82 @@ use quarry_core::util::input::{excerpt, trim};
 use quarry_core::util::limits::small_in_tests;
 use quarry_wallet::service::addresses::{draw, groupings, labelled};
 use quarry_wallet::{
-    AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, Wallet, check_label,
+    AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, check_label,
 };
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use crate::context::RpcContext;
 use crate::error::{RpcError, code, db_read};
-use crate::json::amount::amount;
 use crate::json::raw_transaction::listed_address;
-use crate::results::{DecimalAmount, GetAddressBalance};
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{
+    AddressPurpose, DecimalAmount, GetAddressBalance, GetAddressInfo, GetAddressesByLabel,
+    GroupedAddress, LabelledAddress, ListAddressGroupings, ListAddresses, ListLabels, NewAddress,
+    OrderedMap,
+};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// The wildcard label, which cannot be assigned to an address.
 pub(super) const ANY_LABEL: &str = "*";
 
+/// The only address type on this chain.
+const LEGACY: &str = "legacy";
+
 const ANY_ADDRESS: Param = required("address", Kind::Text, "Any address on this network");
 const ADDRESS_TYPE: Param =
-    optional("address_type", Kind::Text, "Must be \"legacy\", the only address type on this chain");
+    optional("address_type", Kind::Text, "Must be \"legacy\", the only address type on this chain")
+        .with_default(DefaultValue::Text(LEGACY));
+pub(super) const LABEL: Param =
+    optional("label", Kind::Text, "The label for the address").with_default(DefaultValue::Text(""));
 
-pub(crate) const GETADDRESSBALANCE: Method = Method {
+pub(crate) const GETADDRESSBALANCE: Method<GetAddressBalance> = Method {
     name: "getaddressbalance",
     params: &[ANY_ADDRESS],
-    description: "Quarry: returns the balance of any address. `balance` is the confirmed total; \
-        `pending` and `being_spent` are the amounts that mempool transactions add and spend; \
-        `transactions` counts the confirmed transactions that involve the address.",
-    result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \
-        \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
+    description: "Quarry: returns the balance of any address.",
     run: getaddressbalance,
 };
 
-pub(crate) const GETNEWADDRESS: Method = Method {
+pub(crate) const GETNEWADDRESS: Method<NewAddress> = Method {
     name: "getnewaddress",
-    params: &[
-        optional("label", Kind::Text, "The label for the address (default: empty)"),
-        ADDRESS_TYPE,
-    ],
+    params: &[LABEL, ADDRESS_TYPE],
     description: "Returns a new address for receiving payments.",
-    result: "\"str\" (string) the address",
     run: getnewaddress,
 };
 
-pub(crate) const GETRAWCHANGEADDRESS: Method = Method {
+pub(crate) const GETRAWCHANGEADDRESS: Method<NewAddress> = Method {
     name: "getrawchangeaddress",
     params: &[ADDRESS_TYPE],
     description: "Returns a new change address, for use with raw transactions.",
-    result: "\"str\" (string) the address",
     run: getrawchangeaddress,
 };
 
-pub(crate) const LISTADDRESSES: Method = Method {
+pub(crate) const LISTADDRESSES: Method<ListAddresses> = Method {
     name: "listaddresses",
-    params: &[optional(
-        "include_change",
-        Kind::Boolean,
-        "Include change addresses (default: false)",
-    )],
+    params: &[optional("include_change", Kind::Boolean, "Include change addresses")
+        .with_default(DefaultValue::Boolean(false))],
     description: "Quarry: lists the wallet's addresses on this network, in order of creation.",
-    result: "[\"str\", ...] (array)",
     run: listaddresses,
 };
 
-pub(crate) const GETADDRESSINFO: Method = Method {
+pub(crate) const GETADDRESSINFO: Method<GetAddressInfo> = Method {
     name: "getaddressinfo",
     params: &[ANY_ADDRESS],
     description: "Returns the wallet's information about an address.",
-    result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \
-        \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \
-        \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \
-        \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \
-        \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} \
-        (object)",
     run: getaddressinfo,
 };
 
-pub(crate) const SETLABEL: Method = Method {
+pub(crate) const SETLABEL: Method<()> = Method {
     name: "setlabel",
     params: &[
         required("address", Kind::Text, "The address, which need not belong to the wallet"),
         required("label", Kind::Text, "The label"),
     ],
     description: "Sets the label of an address.",
-    result: "null",
     run: setlabel,
 };
 
-pub(crate) const LISTLABELS: Method = Method {
+pub(crate) const LISTLABELS: Method<ListLabels> = Method {
     name: "listlabels",
     params: &[optional(
         "purpose",
@@ -100,24 +91,21 @@ pub(crate) const LISTLABELS: Method = Method {
          (default: both)",
     )],
     description: "Lists all labels.",
-    result: "[\"str\", ...] (array)",
     run: listlabels,
 };
 
-pub(crate) const GETADDRESSESBYLABEL: Method = Method {
+pub(crate) const GETADDRESSESBYLABEL: Method<GetAddressesByLabel> = Method {
     name: "getaddressesbylabel",
     params: &[required("label", Kind::Text, "The label")],
     description: "Returns the addresses that have the given label.",
-    result: "{\"<address>\": {\"purpose\": \"str\"}, ...} (object)",
     run: getaddressesbylabel,
 };
 
-pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
+pub(crate) const LISTADDRESSGROUPINGS: Method<ListAddressGroupings> = Method {
     name: "listaddressgroupings",
     params: &[],
     description: "Lists groups of wallet addresses whose common ownership is public, because they \
         were used together as inputs or change.",
-    result: "[[[*, ...], ...], ...] (array) groups of [address, amount, label]",
     run: listaddressgroupings,
 };
 
@@ -168,11 +156,11 @@ fn address_balance(context: &RpcContext, address: PubkeyHash) -> Result<AddressB
     Ok(AddressBalance { transactions, confirmed, breakdown })
 }
 
-fn getaddressbalance(call: &Call<'_>) -> RpcResult {
+fn getaddressbalance(call: &Call<'_>) -> RpcResult<GetAddressBalance> {
     let address = call.args.required_address("address", call.context.spec().address_version)?;
     let AddressBalance { transactions, confirmed, breakdown } =
         address_balance(call.context, address)?;
-    Ok(json!(GetAddressBalance {
+    Ok(GetAddressBalance {
         address: call.context.address(address),
         balance: DecimalAmount(confirmed),
         spendable: DecimalAmount(breakdown.spendable),
@@ -180,24 +168,22 @@ fn getaddressbalance(call: &Call<'_>) -> RpcResult {
         pending: DecimalAmount(breakdown.pending),
         being_spent: DecimalAmount(breakdown.being_spent),
         transactions,
-    }))
+    })
 }
 
 fn check_address_type(call: &Call<'_>) -> Result<(), RpcError> {
-    match call.args.text("address_type") {
-        Some(kind) if kind != "legacy" => {
-            let kind = excerpt(kind);
-            Err(RpcError::not_found(format!(
-                "Unknown address type '{kind}'; only \"legacy\" is supported"
-            )))
-        }
-        Some(_) | None => Ok(()),
+    let kind = call.args.text_or_default("address_type")?;
+    if kind != LEGACY {
+        let kind = excerpt(kind);
+        let message = format!("Unknown address type '{kind}'; only \"{LEGACY}\" is supported");
+        return Err(RpcError::not_found(message));
     }
+    Ok(())
 }
 
-/// The validated `label` argument, empty if omitted. Call this before modifying the wallet.
+/// The validated `label` argument, or its default. Call this before modifying the wallet.
 pub(crate) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
-    checked_label(call.args.text("label").unwrap_or_default())
+    checked_label(call.args.text_or_default("label")?)
 }
 
 /// Validates a label.
@@ -209,131 +195,121 @@ pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
     Ok(label)
 }
 
-fn getnewaddress(call: &Call<'_>) -> RpcResult {
+fn getnewaddress(call: &Call<'_>) -> RpcResult<NewAddress> {
     new_address(call, Branch::External, label(call)?)
 }
 
-fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
+fn getrawchangeaddress(call: &Call<'_>) -> RpcResult<NewAddress> {
     new_address(call, Branch::Change, "")
 }
 
 /// Reveals the next unused address of the wallet's receiving or change `branch`, and gives it
 /// `label` unless that is empty.
-fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult {
+fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult<NewAddress> {
     check_address_type(call)?;
     let context = call.wallet_context();
     // Sync first, so that an address already used by another copy of the wallet is skipped.
     let hash = call.wallet()?.with_synced(|open| Ok(draw(&context, open, branch, label)?))?;
-    Ok(json!(call.context.address(hash)))
+    Ok(NewAddress(call.context.address(hash)))
 }
 
-fn listaddresses(call: &Call<'_>) -> RpcResult {
-    let with_change = call.args.boolean("include_change").unwrap_or(false);
+fn listaddresses(call: &Call<'_>) -> RpcResult<ListAddresses> {
+    let with_change = call.args.boolean_or_default("include_change")?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
     let listed = addresses.iter().filter(|address| with_change || !address.is_change());
-    Ok(listed.map(|address| json!(call.context.address(address.hash))).collect())
+    Ok(ListAddresses(listed.map(|address| call.context.address(address.hash)).collect()))
 }
 
-fn getaddressinfo(call: &Call<'_>) -> RpcResult {
+fn getaddressinfo(call: &Call<'_>) -> RpcResult<GetAddressInfo> {
     let spec = call.context.spec();
     let hash = call.args.required_address("address", spec.address_version)?;
     call.wallet()?.with_keys(|wallet| {
         let owned = wallet.address(spec.coin_type, &hash);
         let descriptor = wallet.descriptor_of(&hash).filter(|_| owned.is_some());
-        let is_solvable =
-            descriptor.as_ref().is_some_and(|(descriptor, _)| descriptor.is_solvable());
-        let mut fields = json!({
-            "address": call.context.address(hash),
-            "scriptPubKey": hex::encode(Script::p2pkh(&hash).as_bytes()),
-            "ismine": owned.is_some(),
-            "solvable": is_solvable,
-            "iswatchonly": false,
-            "isscript": false,
-            "iswitness": false,
-        });
-        if let Some((descriptor, index)) = &descriptor {
-            fields["desc"] = json!(descriptor.text_at(*index, spec));
-            fields["parent_desc"] = json!(descriptor.to_text(spec));
-            put_key(&mut fields, wallet, &hash);
-        }
+        let descriptor = descriptor.as_ref();
+        let key = descriptor.and_then(|_| wallet.public_key(&hash));
+        let origin =
+            key.as_ref().map(|key| &key.origin).filter(|origin| !origin.path_text().is_empty());
 
         let label = wallet.label(&hash);
         // As in Bitcoin Core, a labelled address is assumed to have been shared and is not change.
         let is_change = owned.as_ref().is_some_and(OwnedAddress::is_change) && label.is_none();
-        fields["ischange"] = json!(is_change);
-        if let Some(owned) = &owned {
-            fields["timestamp"] = json!(owned.created);
-        }
         let is_receiving = owned.as_ref().is_some_and(|owned| !owned.is_change());
-        fields["labels"] = match label {
-            Some(label) => json!([label]),
-            None if is_receiving => json!([""]),
-            None => json!([]),
+        let labels = match label {
+            Some(label) => vec![label.to_owned()],
+            None if is_receiving => vec![String::new()],
+            None => Vec::new(),
         };
-        Ok(fields)
+        Ok(GetAddressInfo {
+            address: call.context.address(hash),
+            script_pubkey: hex::encode(Script::p2pkh(&hash).as_bytes()),
+            ismine: owned.is_some(),
+            solvable: descriptor.is_some_and(|(descriptor, _)| descriptor.is_solvable()),
+            iswatchonly: false,
+            isscript: false,
+            iswitness: false,
+            desc: descriptor.map(|(descriptor, index)| descriptor.text_at(*index, spec)),
+            parent_desc: descriptor.map(|(descriptor, _)| descriptor.to_text(spec)),
+            pubkey: key.as_ref().map(|key| hex::encode(key.public.to_bytes())),
+            iscompressed: key.is_some().then_some(true),
+            hdkeypath: origin.map(|origin| format!("m/{}", origin.path_text())),
+            hdmasterfingerprint: origin.map(|origin| hex::encode(origin.fingerprint)),
+            ischange: is_change,
+            timestamp: owned.as_ref().map(|owned| owned.created),
+            labels,
+        })
     })
 }
 
-/// Adds the address's public key and its BIP32 origin to the result of `getaddressinfo`, as far as
-/// the wallet knows them.
-fn put_key(fields: &mut Value, wallet: &Wallet, hash: &PubkeyHash) {
-    let Some(key) = wallet.public_key(hash) else {
-        return;
-    };
-    fields["pubkey"] = json!(hex::encode(key.public.to_bytes()));
-    fields["iscompressed"] = json!(true);
-    let path = key.origin.path_text();
-    if !path.is_empty() {
-        fields["hdkeypath"] = json!(format!("m/{path}"));
-        fields["hdmasterfingerprint"] = json!(hex::encode(key.origin.fingerprint));
-    }
-}
-
-fn setlabel(call: &Call<'_>) -> RpcResult {
+fn setlabel(call: &Call<'_>) -> RpcResult<()> {
     let hash = address_of(call, call.args.required_text("address")?)?;
     let label = label(call)?;
     let wallet = call.wallet()?;
     wallet.with_keys(|wallet| Ok(wallet.set_label(&[hash], label)?))?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-/// Bitcoin Core's name for the purpose of an address book entry.
-const fn purpose(is_mine: bool) -> &'static str {
-    if is_mine { "receive" } else { "send" }
+const fn purpose(is_mine: bool) -> AddressPurpose {
+    if is_mine { AddressPurpose::Receive } else { AddressPurpose::Send }
 }
 
-fn listlabels(call: &Call<'_>) -> RpcResult {
-    let wanted = call.args.text("purpose").filter(|text| !text.is_empty());
-    if wanted.is_some_and(|wanted| !["send", "receive", "refund"].contains(&wanted)) {
-        return Err(RpcError::invalid_parameter(
-            "Invalid 'purpose' argument, must be a known purpose string, typically 'send', or \
-             'receive'.",
-        ));
-    }
+fn listlabels(call: &Call<'_>) -> RpcResult<ListLabels> {
+    let wanted: &[AddressPurpose] = match call.args.text("purpose") {
+        None | Some("") => &[AddressPurpose::Receive, AddressPurpose::Send],
+        Some("receive") => &[AddressPurpose::Receive],
+        Some("send") => &[AddressPurpose::Send],
+        // Bitcoin Core knows this purpose, but no address here has it.
+        Some("refund") => &[],
+        Some(_) => {
+            return Err(RpcError::invalid_parameter(
+                "Invalid 'purpose' argument, must be a known purpose string, typically 'send', or \
+                 'receive'.",
+            ));
+        }
+    };
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
     let labels: BTreeSet<String> = labelled
         .into_values()
-        .filter(|entry| wanted.is_none_or(|wanted| wanted == purpose(entry.is_mine)))
+        .filter(|entry| wanted.contains(&purpose(entry.is_mine)))
         .map(|entry| entry.label)
         .collect();
-    Ok(json!(labels))
+    Ok(ListLabels(labels))
 }
 
-fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
+fn getaddressesbylabel(call: &Call<'_>) -> RpcResult<GetAddressesByLabel> {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     let wallet = call.wallet()?;
     let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
-    let addresses: Map<String, Value> = labelled
+    let addresses: Vec<(String, LabelledAddress)> = labelled
         .into_iter()
         .filter(|(_, entry)| trim(&entry.label) == trim(wanted))
         .map(|(hash, entry)| {
-            let fields = json!({ "purpose": purpose(entry.is_mine) });
-            (call.context.address(hash), fields)
+            (call.context.address(hash), LabelledAddress { purpose: purpose(entry.is_mine) })
         })
         .collect();
     if addresses.is_empty() {
@@ -341,23 +317,26 @@ fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
         let message = format!("No addresses with label {wanted}");
         return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, message));
     }
-    Ok(Value::Object(addresses))
+    Ok(GetAddressesByLabel(OrderedMap(addresses)))
 }
 
-fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
+fn listaddressgroupings(call: &Call<'_>) -> RpcResult<ListAddressGroupings> {
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
         let labels = labelled(open.wallet, coin_type);
         let entry = |(hash, balance): (PubkeyHash, Amount)| {
-            let mut fields = vec![json!(call.context.address(hash)), amount(balance)];
-            fields.extend(labels.get(&hash).map(|entry| json!(entry.label)));
-            Value::Array(fields)
+            let address = call.context.address(hash);
+            let balance = DecimalAmount(balance);
+            match labels.get(&hash) {
+                Some(entry) => GroupedAddress::Labelled(address, balance, entry.label.clone()),
+                None => GroupedAddress::Unlabelled(address, balance),
+            }
         };
         let mut groups = Vec::new();
         for group in groupings(open) {
-            groups.push(Value::Array(group.into_iter().map(entry).collect()));
+            groups.push(group.into_iter().map(entry).collect());
         }
-        Ok(Value::Array(groups))
+        Ok(ListAddressGroupings(groups))
     })
 }
 

@@ -3,12 +3,16 @@
 use std::path::Path;
 
 use quarry_wallet::{GAP_LIMIT, KdfParams, Wallet, WalletError};
-use serde_json::{Map, Value, json};
 
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
+use crate::results::{
+    BlockId, CreateWallet, DecimalAmount, GetWalletInfo, ListWalletDir, ListWallets, LoadWallet,
+    RestoreWallet, UnloadWallet, WalletDirEntry, WalletFlag,
+};
 use crate::schema::arguments::parse_path;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// The `walletversion` of current Bitcoin Core wallets, which clients check.
 const WALLET_VERSION: u32 = 169_900;
@@ -20,7 +24,7 @@ const LOAD_ON_STARTUP: Param = optional(
      unchanged. The default wallet, whose name is empty, is always loaded",
 );
 
-pub(crate) const CREATEWALLET: Method = Method {
+pub(crate) const CREATEWALLET: Method<CreateWallet> = Method {
     name: "createwallet",
     params: &[
         required(
@@ -31,14 +35,16 @@ pub(crate) const CREATEWALLET: Method = Method {
         optional(
             "disable_private_keys",
             Kind::Boolean,
-            "Create a watch-only wallet for imported descriptors (default: false)",
-        ),
+            "Create a watch-only wallet for imported descriptors",
+        )
+        .with_default(DefaultValue::Boolean(false)),
         optional(
             "blank",
             Kind::Boolean,
             "Derive no addresses until one is requested. A wallet with private keys still gets \
-             a recovery phrase, and the result has a warning (default: false)",
-        ),
+             a recovery phrase, and the result has a warning",
+        )
+        .with_default(DefaultValue::Boolean(false)),
         optional(
             "passphrase",
             Kind::Text,
@@ -50,27 +56,27 @@ pub(crate) const CREATEWALLET: Method = Method {
             "Not supported: must be false for a wallet with private keys, and is ignored for a \
              watch-only wallet",
         )
-        .with_default("false"),
-        optional("descriptors", Kind::Boolean, "Must be true"),
+        .with_default(DefaultValue::Boolean(false)),
+        optional("descriptors", Kind::Boolean, "Must be true")
+            .with_default(DefaultValue::Boolean(true)),
         LOAD_ON_STARTUP,
-        optional("external_signer", Kind::Boolean, "Must be false"),
+        optional("external_signer", Kind::Boolean, "Must be false")
+            .with_default(DefaultValue::Boolean(false)),
     ],
     description: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its \
         recovery phrase.",
-    result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: createwallet,
 };
 
-pub(crate) const LOADWALLET: Method = Method {
+pub(crate) const LOADWALLET: Method<LoadWallet> = Method {
     name: "loadwallet",
     params: &[required("filename", Kind::Text, "The wallet name"), LOAD_ON_STARTUP],
     description: "Loads a wallet. The default wallet, whose name is empty, is loaded \
         automatically.",
-    result: "{\"name\": \"str\"} (object)",
     run: loadwallet,
 };
 
-pub(crate) const UNLOADWALLET: Method = Method {
+pub(crate) const UNLOADWALLET: Method<UnloadWallet> = Method {
     name: "unloadwallet",
     params: &[
         optional(
@@ -81,49 +87,38 @@ pub(crate) const UNLOADWALLET: Method = Method {
         LOAD_ON_STARTUP,
     ],
     description: "Unloads a wallet and removes its keys from memory. The wallet file is kept.",
-    result: "{} (object)",
     run: unloadwallet,
 };
 
-pub(crate) const LISTWALLETS: Method = Method {
+pub(crate) const LISTWALLETS: Method<ListWallets> = Method {
     name: "listwallets",
     params: &[],
-    description: "Lists the loaded wallets. The default wallet's name is empty.",
-    result: "[\"str\", ...] (array)",
+    description: "Lists the loaded wallets.",
     run: listwallets,
 };
 
-pub(crate) const KEYPOOLREFILL: Method = Method {
+pub(crate) const KEYPOOLREFILL: Method<()> = Method {
     name: "keypoolrefill",
     params: &[optional("newsize", Kind::Integer, "Ignored: there is no keypool")],
     description: "Has no effect: addresses are derived on demand, even while the wallet is locked.",
-    result: "null",
     run: keypoolrefill,
 };
 
-pub(crate) const LISTWALLETDIR: Method = Method {
+pub(crate) const LISTWALLETDIR: Method<ListWalletDir> = Method {
     name: "listwalletdir",
     params: &[],
     description: "Lists the wallets on disk.",
-    result: "{\"wallets\": [{\"name\": \"str\", \"warnings\": [...]}, ...]} (object)",
     run: listwalletdir,
 };
 
-pub(crate) const GETWALLETINFO: Method = Method {
+pub(crate) const GETWALLETINFO: Method<GetWalletInfo> = Method {
     name: "getwalletinfo",
     params: &[],
     description: "Returns the state of the wallet, including its balances.",
-    result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": \
-        n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \
-        \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \
-        \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \
-        \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": \
-        true|false, \"birthtime\": n, \"flags\": [\"str\", ...], \"lastprocessedblock\": \
-        {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getwalletinfo,
 };
 
-pub(crate) const BACKUPWALLET: Method = Method {
+pub(crate) const BACKUPWALLET: Method<()> = Method {
     name: "backupwallet",
     params: &[required(
         "destination",
@@ -134,11 +129,10 @@ pub(crate) const BACKUPWALLET: Method = Method {
     .with_example(r#""/backups/wallet.json""#)],
     description: "Copies the wallet file, with its journal and history beside it. Protect the \
         backup like the wallet itself.",
-    result: "null",
     run: backupwallet,
 };
 
-pub(crate) const RESTOREWALLET: Method = Method {
+pub(crate) const RESTOREWALLET: Method<RestoreWallet> = Method {
     name: "restorewallet",
     params: &[
         required("wallet_name", Kind::Text, "The name of the restored wallet"),
@@ -148,7 +142,6 @@ pub(crate) const RESTOREWALLET: Method = Method {
     ],
     description: "Restores and loads a wallet from a backup. Of the payment IDs that were used \
         after the backup, it has those in this data directory.",
-    result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: restorewallet,
 };
 
@@ -170,21 +163,21 @@ struct CreateOptions<'a> {
 impl<'a> CreateOptions<'a> {
     /// Reads the arguments, and rejects those that ask for an unsupported kind of wallet.
     fn parse(call: &Call<'a>) -> Result<Self, RpcError> {
-        if call.args.boolean("descriptors") == Some(false) {
+        if !call.args.boolean_or_default("descriptors")? {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
                 "descriptors argument must be set to \"true\"; it is no longer possible to create \
                  a legacy wallet.",
             ));
         }
-        if call.args.boolean("external_signer").unwrap_or(false) {
+        if call.args.boolean_or_default("external_signer")? {
             let message = "external signers are not supported; use PSBTs";
             return Err(RpcError::new(code::WALLET_ERROR, message));
         }
         let options = Self {
-            is_watch_only: call.args.boolean("disable_private_keys").unwrap_or(false),
-            is_blank: call.args.boolean("blank").unwrap_or(false),
-            avoids_reuse: call.args.boolean("avoid_reuse").unwrap_or(false),
+            is_watch_only: call.args.boolean_or_default("disable_private_keys")?,
+            is_blank: call.args.boolean_or_default("blank")?,
+            avoids_reuse: call.args.boolean_or_default("avoid_reuse")?,
             passphrase: call.args.text("passphrase"),
         };
         if options.avoids_reuse && !options.is_watch_only {
@@ -213,7 +206,7 @@ impl<'a> CreateOptions<'a> {
     }
 }
 
-fn createwallet(call: &Call<'_>) -> RpcResult {
+fn createwallet(call: &Call<'_>) -> RpcResult<CreateWallet> {
     let name = wallet_name(call, "wallet_name")?;
     let options = CreateOptions::parse(call)?;
     check_load_on_startup(call, name)?;
@@ -226,12 +219,11 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
     loaded.set_created_blank(options.is_blank);
     update_startup_list(call, name)?;
 
-    let mut response = json!({ "name": loaded.name() });
-    let warnings = options.warnings();
-    if !warnings.is_empty() {
-        response["warnings"] = json!(warnings);
-    }
-    Ok(response)
+    let warnings: Vec<String> = options.warnings().into_iter().map(str::to_owned).collect();
+    Ok(CreateWallet {
+        name: loaded.name().to_owned(),
+        warnings: (!warnings.is_empty()).then_some(warnings),
+    })
 }
 
 /// Creates the new wallet's file, without loading the wallet.
@@ -300,15 +292,15 @@ fn update_startup_list(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     Ok(())
 }
 
-fn loadwallet(call: &Call<'_>) -> RpcResult {
+fn loadwallet(call: &Call<'_>) -> RpcResult<LoadWallet> {
     let name = wallet_name(call, "filename")?;
     check_load_on_startup(call, name)?;
     let loaded = call.context.wallet.load_from_disk(name)?;
     update_startup_list(call, name)?;
-    Ok(json!({ "name": loaded.name() }))
+    Ok(LoadWallet { name: loaded.name().to_owned() })
 }
 
-fn unloadwallet(call: &Call<'_>) -> RpcResult {
+fn unloadwallet(call: &Call<'_>) -> RpcResult<UnloadWallet> {
     // `wallet_name` fails only if the argument is omitted, which this method allows.
     let name = match (wallet_name(call, "wallet_name").ok(), call.wallet) {
         (Some(name), Some(endpoint_name)) if name != endpoint_name => {
@@ -326,25 +318,24 @@ fn unloadwallet(call: &Call<'_>) -> RpcResult {
     check_load_on_startup(call, &name)?;
     call.context.wallet.unload(&name)?;
     update_startup_list(call, &name)?;
-    Ok(Value::Object(Map::new()))
+    Ok(UnloadWallet {})
 }
 
-fn listwallets(call: &Call<'_>) -> RpcResult {
-    Ok(json!(call.context.wallet.names()))
+fn listwallets(call: &Call<'_>) -> RpcResult<ListWallets> {
+    Ok(ListWallets(call.context.wallet.names()))
 }
 
-fn listwalletdir(call: &Call<'_>) -> RpcResult {
+fn listwalletdir(call: &Call<'_>) -> RpcResult<ListWalletDir> {
     let names = call.context.wallet.names_on_disk().map_err(|error| {
         let dir = call.context.wallet.dir();
         let message = format!("cannot list {}: {error}", dir.display());
         RpcError::new(code::WALLET_ERROR, message)
     })?;
-    let wallets: Vec<Value> =
-        names.iter().map(|name| json!({ "name": name, "warnings": [] })).collect();
-    Ok(json!({ "wallets": wallets }))
+    let wallets = names.into_iter().map(|name| WalletDirEntry { name, warnings: Vec::new() });
+    Ok(ListWalletDir { wallets: wallets.collect() })
 }
 
-fn getwalletinfo(call: &Call<'_>) -> RpcResult {
+fn getwalletinfo(call: &Call<'_>) -> RpcResult<GetWalletInfo> {
     let wallet = call.wallet()?;
     wallet.with_synced(|open| {
         let (hash, height) = open.tx_store.tip();
@@ -354,41 +345,38 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
         // derives one, so it counts as blank only if it was created as such.
         let is_blank = !open.wallet.coin_types().contains(&coin_type)
             && (open.wallet.has_private_keys() || wallet.loaded.is_created_blank());
-        // Bitcoin Core's names, in its order. A wallet file stores the xpub of each account.
+        // In Bitcoin Core's order.
         let all_flags = [
-            ("last_hardened_xpub_cached", true),
-            ("disable_private_keys", !open.wallet.has_private_keys()),
-            ("blank", is_blank),
-            ("descriptor_wallet", true),
+            (WalletFlag::LastHardenedXpubCached, true),
+            (WalletFlag::DisablePrivateKeys, !open.wallet.has_private_keys()),
+            (WalletFlag::Blank, is_blank),
+            (WalletFlag::DescriptorWallet, true),
         ];
-        let flags: Vec<&str> =
-            all_flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name).collect();
+        let flags =
+            all_flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
 
-        let mut info = json!({
-            "walletname": wallet.loaded.name(),
-            "walletversion": WALLET_VERSION,
-            "format": format!("quarry-wallet-{}", open.wallet.format_version()),
-            "balance": amount(balances.trusted),
-            "unconfirmed_balance": amount(balances.pending),
-            "immature_balance": amount(balances.immature),
-            "txcount": open.tx_store.transaction_count(),
-            "keypoolsize": GAP_LIMIT,
-            "keypoolsize_hd_internal": GAP_LIMIT,
-            "paytxfee": 0,
-            "private_keys_enabled": open.wallet.has_private_keys(),
-            "avoid_reuse": false,
-            "scanning": false,
-            "descriptors": true,
-            "external_signer": false,
-            "blank": is_blank,
-            "birthtime": open.wallet.created(),
-            "flags": flags,
-            "lastprocessedblock": { "hash": hash, "height": height },
-        });
-        if open.wallet.is_encrypted() {
-            info["unlocked_until"] = json!(open.unlocked_until);
-        }
-        Ok(info)
+        Ok(GetWalletInfo {
+            walletname: wallet.loaded.name().to_owned(),
+            walletversion: WALLET_VERSION,
+            format: format!("quarry-wallet-{}", open.wallet.format_version()),
+            balance: DecimalAmount(balances.trusted),
+            unconfirmed_balance: DecimalAmount(balances.pending),
+            immature_balance: DecimalAmount(balances.immature),
+            txcount: open.tx_store.transaction_count(),
+            keypoolsize: GAP_LIMIT,
+            keypoolsize_hd_internal: GAP_LIMIT,
+            paytxfee: 0,
+            private_keys_enabled: open.wallet.has_private_keys(),
+            avoid_reuse: false,
+            scanning: false,
+            descriptors: true,
+            external_signer: false,
+            blank: is_blank,
+            birthtime: open.wallet.created(),
+            flags,
+            lastprocessedblock: BlockId { hash, height },
+            unlocked_until: open.wallet.is_encrypted().then_some(open.unlocked_until),
+        })
     })
 }
 
@@ -404,7 +392,7 @@ fn absolute_path(text: &str) -> Result<&Path, RpcError> {
     }
 }
 
-fn backupwallet(call: &Call<'_>) -> RpcResult {
+fn backupwallet(call: &Call<'_>) -> RpcResult<()> {
     let destination = absolute_path(call.args.required_text("destination")?)?;
     let wallet = call.wallet()?;
     let file = match wallet.loaded.path().file_name() {
@@ -412,10 +400,10 @@ fn backupwallet(call: &Call<'_>) -> RpcResult {
         Some(_) | None => destination.to_owned(),
     };
     wallet.with_keys(|wallet| Ok(wallet.back_up(&file)?))?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn restorewallet(call: &Call<'_>) -> RpcResult {
+fn restorewallet(call: &Call<'_>) -> RpcResult<RestoreWallet> {
     let name = wallet_name(call, "wallet_name")?;
     let backup = absolute_path(call.args.required_text("backup_file")?)?;
     let path = call.context.wallet.path_of(name)?;
@@ -437,12 +425,12 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
     update_startup_list(call, name)?;
     let warning = "A backup lacks the payment IDs that were used after it was made. The wallet \
                    knows only those in this data directory.";
-    Ok(json!({ "name": loaded.name(), "warnings": [warning] }))
+    Ok(RestoreWallet { name: loaded.name().to_owned(), warnings: vec![warning] })
 }
 
-fn keypoolrefill(call: &Call<'_>) -> RpcResult {
+fn keypoolrefill(call: &Call<'_>) -> RpcResult<()> {
     // There is nothing to refill, but an invalid size or a missing wallet is still an error.
     call.args.integer::<u32>("newsize")?;
     call.wallet()?;
-    Ok(Value::Null)
+    Ok(())
 }

@@ -4,16 +4,18 @@ use quarry_core::primitives::{Amount, Txid};
 use quarry_wallet::service::fee_bump::{BumpRate, BumpRequest};
 use quarry_wallet::service::{OpenWallet, fee_bump, spend};
 use quarry_wallet::{PreparedTransaction, Psbt};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::fees;
-use super::fees::{FEES, FeeReason, OLD_CONF_TARGET};
+use super::fees::{FEES, OLD_CONF_TARGET};
 use super::psbt::update_psbt;
 use super::send::recipients;
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
 use crate::json::raw_transaction::REPLACEABLE;
 use crate::methods::raw_transactions::psbt::{PSBT_VERSION, psbt_version};
+use crate::results::{
+    BumpFee, BumpFeeByChild, DecimalAmount, FeeReason, PsbtBumpFee, ReplacementFees,
+};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 const TXID: Param = required("txid", Kind::Text, "The id of an unconfirmed wallet transaction");
@@ -35,25 +37,23 @@ const REPLACEMENT_OPTIONS: &[Param] = &[
     ),
 ];
 
-pub(crate) const BUMPFEE: Method = Method {
+pub(crate) const BUMPFEE: Method<BumpFee> = Method {
     name: "bumpfee",
     params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT_OPTIONS])],
     description: "Replaces an unconfirmed transaction with one that pays a higher fee. The fee \
         comes from the change, and inputs are added if necessary.",
-    result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: bumpfee,
 };
 
-pub(crate) const PSBTBUMPFEE: Method = Method {
+pub(crate) const PSBTBUMPFEE: Method<PsbtBumpFee> = Method {
     name: "psbtbumpfee",
     params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT_OPTIONS, &[PSBT_VERSION]])],
     description: "Like bumpfee, but returns the replacement as an unsigned PSBT. Its inputs may \
         belong to others.",
-    result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: psbtbumpfee,
 };
 
-pub(crate) const BUMPFEEBYCHILD: Method = Method {
+pub(crate) const BUMPFEEBYCHILD: Method<BumpFeeByChild> = Method {
     name: "bumpfeebychild",
     params: &[
         required(
@@ -70,11 +70,10 @@ pub(crate) const BUMPFEEBYCHILD: Method = Method {
     description: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its \
         wallet outputs back to the wallet. Use it for incoming transactions, or when a \
         replacement is not wanted.",
-    result: "{\"txid\": \"hex\", \"fee\": n} (object)",
     run: bumpfeebychild,
 };
 
-fn bumpfee(call: &Call<'_>) -> RpcResult {
+fn bumpfee(call: &Call<'_>) -> RpcResult<BumpFee> {
     let txid = call.args.required_txid("txid")?;
     call.wallet()?.with_synced(|open| {
         if !open.wallet.has_private_keys() {
@@ -89,16 +88,11 @@ fn bumpfee(call: &Call<'_>) -> RpcResult {
         let (original_fee, prepared) = prepare_replacement(call, open, &txid, &request)?;
         let metadata = fee_bump::replacement_metadata(open, txid);
         let signed = spend::send(&call.wallet_context(), open, prepared, metadata)?;
-        Ok(json!({
-            "txid": signed.txid,
-            "origfee": amount(original_fee),
-            "fee": amount(signed.fee),
-            "errors": [],
-        }))
+        Ok(BumpFee { txid: signed.txid, fees: replacement_fees(original_fee, signed.fee) })
     })
 }
 
-fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
+fn psbtbumpfee(call: &Call<'_>) -> RpcResult<PsbtBumpFee> {
     let txid = call.args.required_txid("txid")?;
     let version = psbt_version(call.args.options("options")?)?;
     let request = BumpRequest { allows_foreign_inputs: true, ..bump_request(call)? };
@@ -106,16 +100,11 @@ fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
         let (original_fee, prepared) = prepare_replacement(call, open, &txid, &request)?;
         let mut psbt = Psbt::of_version(&prepared.tx, version)?;
         update_psbt(call, open, &mut psbt)?;
-        Ok(json!({
-            "psbt": psbt.to_text(),
-            "origfee": amount(original_fee),
-            "fee": amount(prepared.fee),
-            "errors": [],
-        }))
+        Ok(PsbtBumpFee { psbt: psbt.to_text(), fees: replacement_fees(original_fee, prepared.fee) })
     })
 }
 
-fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
+fn bumpfeebychild(call: &Call<'_>) -> RpcResult<BumpFeeByChild> {
     let txid = call.args.required_txid("txid")?;
     let fee_rate = call.args.any("fee_rate").unwrap_or(&Value::Null);
     let rate = fees::per_byte(fee_rate)?;
@@ -123,8 +112,16 @@ fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
         spend::check_unlocked(open)?;
         let max_fee = call.context.wallet.max_tx_fee();
         let signed = fee_bump::send_child(&call.wallet_context(), open, txid, rate, max_fee)?;
-        Ok(json!({ "txid": signed.txid, "fee": amount(signed.fee) }))
+        Ok(BumpFeeByChild { txid: signed.txid, fee: DecimalAmount(signed.fee) })
     })
+}
+
+const fn replacement_fees(original_fee: Amount, new_fee: Amount) -> ReplacementFees {
+    ReplacementFees {
+        origfee: DecimalAmount(original_fee),
+        fee: DecimalAmount(new_fee),
+        errors: Vec::new(),
+    }
 }
 
 /// Reads the options of `bumpfee`.
@@ -156,7 +153,7 @@ fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
         rate,
         outputs,
         change_index,
-        replaceable: options.boolean(REPLACEABLE.name).unwrap_or(true),
+        replaceable: options.boolean_or_default(REPLACEABLE.name)?,
         allows_foreign_inputs: false,
         max_fee: call.context.wallet.max_tx_fee(),
     })

@@ -7,13 +7,17 @@ use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input::excerpt;
 use quarry_wallet::{Descriptor, DescriptorError, Import, ListedDescriptor, Wallet, WalletError};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
 use super::addresses::{checked_label, label};
 use crate::error::{RpcError, code};
 use crate::json::scan_objects::{UNRANGED, check_count, first_hash, parse_index, parse_range};
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::results::{
+    HdKeyDescriptor, HdKeyEntry, ImportDescriptorsEntry, ImportFailure, ListDescriptors,
+    WalletDescriptor,
+};
+use crate::schema::method::{Call, DefaultValue, Kind, Method, RpcResult, optional, required};
 
 /// The indexes watched by default for a ranged descriptor (Bitcoin Core, `DEFAULT_KEYPOOL_SIZE`).
 const DEFAULT_RANGE: Range<u32> = 0..1_000;
@@ -34,7 +38,7 @@ const REQUEST_KEYS: [&str; 10] = [
     "keypool",
 ];
 
-pub(crate) const IMPORTDESCRIPTORS: Method = Method {
+pub(crate) const IMPORTDESCRIPTORS: Method<Vec<ImportDescriptorsEntry>> = Method {
     name: "importdescriptors",
     params: &[required(
         "requests",
@@ -48,48 +52,42 @@ pub(crate) const IMPORTDESCRIPTORS: Method = Method {
         descriptors, and a watch-only wallet only public ones. Their history is found \
         immediately through the address index. Imports cannot be restored from the recovery \
         phrase.",
-    result: "[{\"success\": true|false, \"warnings\"?: [\"str\", ...], \"error\"?: {...}}, ...] \
-        (array) one result per request",
     run: importdescriptors,
 };
 
-pub(crate) const LISTDESCRIPTORS: Method = Method {
+pub(crate) const LISTDESCRIPTORS: Method<ListDescriptors> = Method {
     name: "listdescriptors",
     params: &[optional(
         "private",
         Kind::Boolean,
-        "Include private keys, which give full control of the funds (default: false)",
-    )],
+        "Include private keys, which give full control of the funds",
+    )
+    .with_default(DefaultValue::Boolean(false))],
     description: "Lists the wallet's descriptors on this network: the receive and change \
         descriptors of its recovery phrase, and any imported ones.",
-    result: "{\"wallet_name\": \"str\", \"descriptors\": [{\"desc\": \"str\", \"timestamp\": n, \
-        \"active\": true|false, \"internal\"?: true|false, \"range\"?: [n, n], \"next\"?: n, \
-        \"next_index\"?: n}, ...]} (object)",
     run: listdescriptors,
 };
 
-pub(crate) const GETHDKEYS: Method = Method {
+pub(crate) const GETHDKEYS: Method<Vec<HdKeyEntry>> = Method {
     name: "gethdkeys",
     params: &[optional("options", Kind::Object, "Filter and output options").with_options(&[&[
         optional("active_only", Kind::Boolean, "Only include keys of active descriptors")
-            .with_default("false"),
+            .with_default(DefaultValue::Boolean(false)),
         optional(
             "private",
             Kind::Boolean,
             "Include private keys, which give full control of the funds",
         )
-        .with_default("false"),
+        .with_default(DefaultValue::Boolean(false)),
     ]])],
     description: "Lists the wallet's BIP32 keys on this network and the descriptors that use \
         them. For the recovery phrase, the account key is listed, below which derivation is \
         unhardened.",
-    result: "[{\"xpub\": \"str\", \"has_private\": true|false, \"xprv\"?: \"str\", \
-        \"descriptors\": [{\"desc\": \"str\", \"active\": true|false}, ...]}, ...] (array)",
     run: gethdkeys,
 };
 
 /// Imports one unranged descriptor and applies the call's label to its address.
-pub(crate) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> RpcResult {
+pub(crate) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> RpcResult<()> {
     let label = label(call)?;
     let wallet = call.wallet()?;
     let coin_type = call.context.spec().coin_type;
@@ -108,11 +106,10 @@ pub(crate) fn import_one(call: &Call<'_>, descriptor: Descriptor) -> RpcResult {
             wallet.set_label(hash.as_slice(), label)?;
         }
         Ok(())
-    })?;
-    Ok(Value::Null)
+    })
 }
 
-fn importdescriptors(call: &Call<'_>) -> RpcResult {
+fn importdescriptors(call: &Call<'_>) -> RpcResult<Vec<ImportDescriptorsEntry>> {
     let requests = call.args.list("requests").unwrap_or_default();
     check_count(requests)?;
     call.wallet()?.with_keys(|wallet| {
@@ -123,16 +120,14 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
         let mut responses = Vec::with_capacity(requests.len());
         for request in requests {
             let mut warnings = Vec::new();
-            let mut response = match import_request(call, wallet, request, &mut warnings) {
-                Ok(()) => json!({ "success": true }),
-                Err(error) => json!({ "success": false, "error": error.to_json() }),
-            };
-            if !warnings.is_empty() {
-                response["warnings"] = json!(warnings);
-            }
-            responses.push(response);
+            let error = import_request(call, wallet, request, &mut warnings).err();
+            responses.push(ImportDescriptorsEntry {
+                success: error.is_none(),
+                error: error.map(|RpcError { code, message }| ImportFailure { code, message }),
+                warnings: (!warnings.is_empty()).then_some(warnings),
+            });
         }
-        Ok(Value::Array(responses))
+        Ok(responses)
     })
 }
 
@@ -274,8 +269,8 @@ fn parse_next_index(fields: &Map<String, Value>) -> Result<Option<u32>, RpcError
     }
 }
 
-fn listdescriptors(call: &Call<'_>) -> RpcResult {
-    let private = call.args.boolean("private").unwrap_or(false);
+fn listdescriptors(call: &Call<'_>) -> RpcResult<ListDescriptors> {
+    let private = call.args.boolean_or_default("private")?;
     let spec = call.context.spec();
     let wallet = call.wallet()?;
     let mut listed = wallet.with_keys(|wallet| {
@@ -291,29 +286,26 @@ fn listdescriptors(call: &Call<'_>) -> RpcResult {
 
     let describe = |entry: &ListedDescriptor| {
         let private_text = if private { entry.descriptor.to_private_text(spec) } else { None };
-        let text = match private_text {
-            Some(text) => json!(text.as_str()),
-            None => json!(entry.descriptor.to_text(spec)),
+        let desc = match private_text {
+            Some(text) => text.as_str().to_owned(),
+            None => entry.descriptor.to_text(spec),
         };
-        let mut fields = json!({
-            "desc": text,
-            "timestamp": entry.created,
-            "active": entry.active,
-        });
-        if entry.active {
-            fields["internal"] = json!(entry.change);
+        let is_ranged = entry.descriptor.is_ranged();
+        // The stored range is half-open, and the reported one is inclusive.
+        let (first, end) = entry.range;
+        let last = end.saturating_sub(1);
+        WalletDescriptor {
+            desc,
+            timestamp: entry.created,
+            active: entry.active,
+            internal: entry.active.then_some(entry.change),
+            range: is_ranged.then_some([first, last]),
+            next: is_ranged.then_some(entry.next),
+            next_index: is_ranged.then_some(entry.next),
         }
-        if entry.descriptor.is_ranged() {
-            // The stored range is half-open, and the reported one is inclusive.
-            let (first, end) = entry.range;
-            fields["range"] = json!([first, end.saturating_sub(1)]);
-            fields["next"] = json!(entry.next);
-            fields["next_index"] = json!(entry.next);
-        }
-        fields
     };
-    let descriptors: Vec<Value> = listed.iter().map(describe).collect();
-    Ok(json!({ "wallet_name": wallet.loaded.name(), "descriptors": descriptors }))
+    let descriptors = listed.iter().map(describe).collect();
+    Ok(ListDescriptors { wallet_name: wallet.loaded.name().to_owned(), descriptors })
 }
 
 /// The private key and descriptors of one extended key.
@@ -324,10 +316,10 @@ struct HdKey {
     descriptors: BTreeSet<(String, bool)>,
 }
 
-fn gethdkeys(call: &Call<'_>) -> RpcResult {
+fn gethdkeys(call: &Call<'_>) -> RpcResult<Vec<HdKeyEntry>> {
     let options = call.args.options("options")?;
-    let active_only = options.boolean("active_only").unwrap_or(false);
-    let private = options.boolean("private").unwrap_or(false);
+    let active_only = options.boolean_or_default("active_only")?;
+    let private = options.boolean_or_default("private")?;
     let spec = call.context.spec();
     let (listed, has_private) = call.wallet()?.with_keys(|wallet| {
         let has_private = wallet.has_private_keys();
@@ -348,19 +340,12 @@ fn gethdkeys(call: &Call<'_>) -> RpcResult {
         let text = descriptor.to_text(spec);
         hd_key.descriptors.insert((text, entry.active));
     }
-    Ok(keys.iter().map(|(xpub, hd_key)| describe_hd_key(xpub, hd_key, has_private)).collect())
+    Ok(keys.into_iter().map(|(xpub, hd_key)| describe_hd_key(xpub, hd_key, has_private)).collect())
 }
 
-fn describe_hd_key(xpub: &str, hd_key: &HdKey, has_private: bool) -> Value {
-    let descriptors: Vec<Value> = hd_key
-        .descriptors
-        .iter()
-        .map(|(text, active)| json!({ "desc": text, "active": active }))
-        .collect();
-    let mut fields = json!({ "xpub": xpub, "has_private": has_private });
-    if let Some(private) = &hd_key.private {
-        fields["xprv"] = json!(private.as_str());
-    }
-    fields["descriptors"] = json!(descriptors);
-    fields
+fn describe_hd_key(xpub: String, hd_key: HdKey, has_private: bool) -> HdKeyEntry {
+    let xprv = hd_key.private.map(|key| key.as_str().to_owned());
+    let descriptors =
+        hd_key.descriptors.into_iter().map(|(desc, active)| HdKeyDescriptor { desc, active });
+    HdKeyEntry { xpub, has_private, xprv, descriptors: descriptors.collect() }
 }

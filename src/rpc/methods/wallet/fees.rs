@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::error::RpcError;
 use crate::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target, sat_per_kvb};
+use crate::results::FeeReason;
 use crate::schema::arguments::{Arguments, amount_of};
 use crate::schema::method::{Call, Kind, Param, optional};
 
@@ -31,31 +32,6 @@ pub(crate) const FEE_PER_KILOBYTE: &[Param] = &[optional(
     Kind::Amount,
     "The fee rate in coins/kvB, as an alternative to fee_rate",
 )];
-
-/// Where a fee rate came from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FeeReason {
-    /// The caller gave the rate.
-    Explicit,
-    /// The fee estimator chose the rate for the caller's confirmation target.
-    Estimate,
-    /// The mempool's minimum applies, because there is no estimate or the estimate is lower.
-    MempoolMinimum,
-    /// The default of zero: no estimate was requested, or none is available.
-    Fallback,
-}
-
-impl FeeReason {
-    /// The name in `fee_reason` (Bitcoin Core, `StringForFeeReason`).
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Explicit => "None",
-            Self::Estimate => "Target 85% Threshold",
-            Self::MempoolMinimum => "Mempool Min Fee",
-            Self::Fallback => "Fallback fee",
-        }
-    }
-}
 
 /// The fee rate that the call's arguments request.
 pub(crate) fn requested_rate(call: &Call<'_>) -> Result<(FeeRate, FeeReason), RpcError> {

@@ -1,10 +1,11 @@
 //! Wallet transaction history.
 //!
 //! As in Bitcoin Core, the history has one *entry* for each output that the wallet sent or
-//! received, so a transaction can have several. Long lists are serialized entry by entry.
+//! received, so a transaction can have several.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::iter;
 
 use itertools::Itertools;
 use quarry_core::primitives::{Amount, BlockHash, ChainId, Encode, PubkeyHash, Transaction};
@@ -13,38 +14,42 @@ use quarry_mempool::MempoolStopped;
 use quarry_wallet::service::{OpenWallet, abandon, wallet_transaction};
 use quarry_wallet::spend::tx_builder::SEQUENCE_REPLACEABLE;
 use quarry_wallet::{Payee, Source, TxStatus, WalletTx};
-use serde_json::{Map, Value, json};
 
 use super::addresses::ANY_LABEL;
 use super::options::INCLUDE_WATCHONLY;
 use crate::error::{RpcError, code, db_read};
-use crate::json::amount::{amount, signed_amount};
 use crate::json::core_types;
+use crate::json::lazy_list::LazyList;
+use crate::results::{
+    BlockId, DecodedTransaction, DecodedWalletOutput, GetTransaction, HistoryEntry, ListSinceBlock,
+    Replaceability, SignedAmount, TransferCategory, TransferEntry, WalletTransaction,
+};
 use crate::schema::method::{
-    Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
+    Call, DefaultValue, JsonText, Kind, Method, RpcResult, optional, required,
 };
 
-pub(crate) const LISTTRANSACTIONS: Method = Method {
+pub(crate) const LISTTRANSACTIONS: Method<Vec<HistoryEntry>> = Method {
     name: "listtransactions",
     params: &[
         optional(
             "label",
             Kind::Text,
-            "Only list incoming transactions with this label, or \"*\" for all (default)",
+            "Only list incoming transactions with this label, or \"*\" for all",
         )
+        .with_default(DefaultValue::Text(ANY_LABEL))
         .with_alias("dummy"),
-        optional("count", Kind::Integer, "The number of entries to return (default: 10)"),
-        optional("skip", Kind::Integer, "The number of most recent entries to skip (default: 0)"),
+        optional("count", Kind::Integer, "The number of entries to return")
+            .with_default(DefaultValue::Integer(10)),
+        optional("skip", Kind::Integer, "The number of most recent entries to skip")
+            .with_default(DefaultValue::Integer(0)),
         INCLUDE_WATCHONLY,
     ],
     description: "Returns the most recent wallet history, oldest first, with one entry per output \
         sent or received.",
-    result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \
-        \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
     run: listtransactions,
 };
 
-pub(crate) const LISTSINCEBLOCK: Method = Method {
+pub(crate) const LISTSINCEBLOCK: Method<JsonText<ListSinceBlock>> = Method {
     name: "listsinceblock",
     params: &[
         optional(
@@ -55,53 +60,47 @@ pub(crate) const LISTSINCEBLOCK: Method = Method {
         optional(
             "target_confirmations",
             Kind::Integer,
-            "Return as `lastblock` the block with this many confirmations (default: 1)",
-        ),
+            "Return as `lastblock` the block with this many confirmations",
+        )
+        .with_default(DefaultValue::Integer(1)),
         INCLUDE_WATCHONLY,
         optional(
             "include_removed",
             Kind::Boolean,
-            "Include transactions from blocks disconnected by a reorg in `removed` (default: true)",
-        ),
-        optional("include_change", Kind::Boolean, "Include change outputs (default: false)"),
+            "Include transactions from blocks disconnected by a reorg in `removed`",
+        )
+        .with_default(DefaultValue::Boolean(true)),
+        optional("include_change", Kind::Boolean, "Include change outputs")
+            .with_default(DefaultValue::Boolean(false)),
         optional("label", Kind::Text, "Only list incoming transactions with this label"),
     ],
-    description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next \
-        call to poll without gaps.",
-    result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
+    description: "Returns the wallet's transactions since a block.",
     run: listsinceblock,
 };
 
-pub(crate) const GETTRANSACTION: Method = Method {
+pub(crate) const GETTRANSACTION: Method<GetTransaction> = Method {
     name: "gettransaction",
     params: &[
         required("txid", Kind::Text, "The transaction id"),
         INCLUDE_WATCHONLY,
-        optional(
-            "verbose",
-            Kind::Boolean,
-            "Include the decoded transaction in `decoded`, where change outputs have `ischange` \
-             (default: false)",
-        ),
+        optional("verbose", Kind::Boolean, "Include the decoded transaction in `decoded`")
+            .with_default(DefaultValue::Boolean(false)),
     ],
     description: "Returns details of a wallet transaction.",
-    result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \
-        \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
     run: gettransaction,
 };
 
-pub(crate) const ABANDONTRANSACTION: Method = Method {
+pub(crate) const ABANDONTRANSACTION: Method<()> = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
     description: "Marks a wallet transaction that is neither confirmed nor in the mempool as \
         abandoned, along with its descendants and the transactions it replaced, so that their \
         inputs can be respent. Repeating the call has no effect. Anyone who has the transaction \
         can still broadcast it.",
-    result: "null",
     run: abandontransaction,
 };
 
-/// Formats history entries, adding the wallet's labels and comments.
+/// Builds history entries, adding the wallet's labels and comments.
 struct HistoryView<'a, 'w> {
     call: &'a Call<'a>,
     open: &'a OpenWallet<'w>,
@@ -140,9 +139,8 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         tx.is_outgoing() && self.open.label(&payee.hash).is_none()
     }
 
-    /// The history entries of a transaction, sends before receives as in Bitcoin Core. They lack
-    /// the fields that [`Self::put_common`] adds.
-    fn entries(&self, tx: &WalletTx) -> Vec<Map<String, Value>> {
+    /// The outputs that a transaction sends and receives, sends first as in Bitcoin Core.
+    fn transfers(&self, tx: &WalletTx) -> Vec<TransferEntry> {
         let credits: Vec<&Payee> = tx
             .credits
             .iter()
@@ -160,11 +158,6 @@ impl<'a, 'w> HistoryView<'a, 'w> {
             let received = credits.into_iter().filter(|payee| self.matches_label(payee));
             entries.extend(received.map(|payee| self.receive_entry(tx, payee)));
         }
-
-        let is_abandoned = tx.status == TxStatus::Abandoned;
-        for entry in &mut entries {
-            entry.insert("abandoned".into(), json!(is_abandoned));
-        }
         entries
     }
 
@@ -172,66 +165,70 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         self.label.is_none_or(|wanted| self.open.label(&payee.hash).map(trim) == Some(wanted))
     }
 
-    fn send_entry(&self, tx: &WalletTx, payee: &Payee) -> Map<String, Value> {
-        let negated = |value: Amount| signed_amount(-i128::from(value.units()));
-        let mut entry = self.entry(payee, "send", negated(payee.value));
-        if let Some(fee) = tx.fee {
-            entry.insert("fee".into(), negated(fee));
-        }
-        entry
+    fn send_entry(&self, tx: &WalletTx, payee: &Payee) -> TransferEntry {
+        let entry = self.transfer(tx, payee, TransferCategory::Send, negated(payee.value));
+        TransferEntry { fee: tx.fee.map(negated), ..entry }
     }
 
-    fn receive_entry(&self, tx: &WalletTx, payee: &Payee) -> Map<String, Value> {
-        let mut entry = self.entry(payee, self.receive_category(tx), amount(payee.value));
-        let parent = self.parent_descriptor(&payee.hash);
-        entry.insert("parent_descs".into(), json!(parent.as_slice()));
-        entry
+    fn receive_entry(&self, tx: &WalletTx, payee: &Payee) -> TransferEntry {
+        let amount = SignedAmount::from_satoshis(i128::from(payee.value.units()));
+        let entry = self.transfer(tx, payee, self.receive_category(tx), amount);
+        let parents = self.parent_descriptor(&payee.hash).into_iter().collect();
+        TransferEntry { parent_descs: Some(parents), ..entry }
     }
 
-    fn receive_category(&self, tx: &WalletTx) -> &'static str {
+    fn receive_category(&self, tx: &WalletTx) -> TransferCategory {
         if !tx.is_coinbase {
-            return "receive";
+            return TransferCategory::Receive;
         }
         match tx.status {
-            TxStatus::Block { height, .. } if self.open.tx_store.is_immature(height) => "immature",
-            TxStatus::Block { .. } => "generate",
-            _ => "orphan",
-        }
-    }
-
-    /// The fields that send and receive entries have in common.
-    fn entry(&self, payee: &Payee, category: &str, amount: Value) -> Map<String, Value> {
-        let mut entry = Map::new();
-        let mut put = |name: &str, value: Value| entry.insert(name.to_owned(), value);
-        put("address", json!(self.call.context.address(payee.hash)));
-        put("category", json!(category));
-        put("amount", amount);
-        if let Some(label) = self.open.label(&payee.hash) {
-            put("label", json!(label));
-        }
-        put("vout", json!(payee.vout));
-        entry
-    }
-
-    /// Completes an entry and serializes it. Text takes a fraction of the memory of a [`Value`].
-    fn render(&self, entry: &Map<String, Value>, tx: &WalletTx) -> Result<String, MempoolStopped> {
-        const INFALLIBLE: &str = "JSON values serialize to UTF-8";
-        let mut text = serde_json::to_vec(entry).expect(INFALLIBLE);
-        // Reopen the object by removing its closing brace.
-        text.pop();
-        // Inserting these fields into the map would cost more than serializing them.
-        self.put_common(tx, |name, value| {
-            for part in [",\"", name, "\":"] {
-                text.extend_from_slice(part.as_bytes());
+            TxStatus::Block { height, .. } if self.open.tx_store.is_immature(height) => {
+                TransferCategory::Immature
             }
-            serde_json::to_writer(&mut text, &value).expect(INFALLIBLE);
-        })?;
-        text.push(b'}');
-        Ok(String::from_utf8(text).expect(INFALLIBLE))
+            TxStatus::Block { .. } => TransferCategory::Generate,
+            _ => TransferCategory::Orphan,
+        }
     }
 
-    fn rendered_entries(&self, tx: &WalletTx) -> Result<Vec<String>, MempoolStopped> {
-        self.entries(tx).into_iter().map(|entry| self.render(&entry, tx)).collect()
+    /// An entry with only the fields that sends and receives have in common.
+    fn transfer(
+        &self,
+        tx: &WalletTx,
+        payee: &Payee,
+        category: TransferCategory,
+        amount: SignedAmount,
+    ) -> TransferEntry {
+        TransferEntry {
+            address: self.call.context.address(payee.hash),
+            category,
+            amount,
+            label: self.open.label(&payee.hash).map(str::to_owned),
+            vout: payee.vout,
+            fee: None,
+            parent_descs: None,
+            abandoned: tx.status == TxStatus::Abandoned,
+        }
+    }
+
+    /// All history entries of a transaction.
+    fn entries(&self, tx: &WalletTx) -> Result<Vec<HistoryEntry>, MempoolStopped> {
+        self.entries_of(tx, self.transfers(tx))
+    }
+
+    /// The history entries for some of a transaction's transfers.
+    fn entries_of(
+        &self,
+        tx: &WalletTx,
+        transfers: Vec<TransferEntry>,
+    ) -> Result<Vec<HistoryEntry>, MempoolStopped> {
+        // Describing a transaction may query the mempool, which is wasted if nothing is listed.
+        if transfers.is_empty() {
+            return Ok(Vec::new());
+        }
+        let copies = iter::repeat_n(self.describe(tx)?, transfers.len());
+        let entries = iter::zip(transfers, copies)
+            .map(|(transfer, transaction)| HistoryEntry { transfer, transaction });
+        Ok(entries.collect())
     }
 
     /// The text of the wallet descriptor that derives an address.
@@ -243,66 +240,56 @@ impl<'a, 'w> HistoryView<'a, 'w> {
         cache.entry(source).or_insert_with(text).clone()
     }
 
-    /// Calls `put` with the name and value of each field that describes the transaction as a whole,
-    /// and is therefore the same in all of its entries.
-    fn put_common(
-        &self,
-        tx: &WalletTx,
-        mut put: impl FnMut(&str, Value),
-    ) -> Result<(), MempoolStopped> {
-        put("confirmations", json!(self.open.tx_store.confirmations(tx.status)));
-        if tx.is_coinbase {
-            put("generated", json!(true));
-        }
+    /// The fields that describe the transaction as a whole, and are therefore the same in all of
+    /// its entries.
+    fn describe(&self, tx: &WalletTx) -> Result<WalletTransaction, MempoolStopped> {
+        let tx_store = &self.open.tx_store;
+        let sent = self.open.wallet.outgoing_payment(&self.chain, &tx.txid);
+        let mut described = WalletTransaction {
+            confirmations: tx_store.confirmations(tx.status),
+            generated: tx.is_coinbase.then_some(true),
+            blockhash: None,
+            blockheight: None,
+            blockindex: None,
+            blocktime: None,
+            trusted: None,
+            txid: tx.txid,
+            wtxid: tx.txid,
+            mempoolconflicts: tx_store.mempool_conflicts(&tx.txid),
+            walletconflicts: tx_store.wallet_conflicts(tx),
+            replaced_by_txid: sent.and_then(|sent| sent.replaced_by),
+            replaces_txid: sent.and_then(|sent| sent.replaces),
+            comment: sent.map(|sent| sent.comment.clone()).filter(|text| !text.is_empty()),
+            to: sent.map(|sent| sent.to.clone()).filter(|text| !text.is_empty()),
+            time: tx.seen,
+            timereceived: tx.seen,
+            bip125_replaceable: self.replaceability(tx)?,
+        };
         match tx.status {
             TxStatus::Block { hash, height, index, time } => {
-                put("blockhash", json!(hash));
-                put("blockheight", json!(height));
-                put("blockindex", json!(index));
-                put("blocktime", json!(time));
+                described.blockhash = Some(hash);
+                described.blockheight = Some(height);
+                described.blockindex = Some(index);
+                described.blocktime = Some(time);
             }
             TxStatus::Mempool
             | TxStatus::Sent
             | TxStatus::Abandoned
-            | TxStatus::Conflicted { .. } => {
-                put("trusted", json!(self.open.tx_store.trusts(tx)));
-            }
+            | TxStatus::Conflicted { .. } => described.trusted = Some(tx_store.trusts(tx)),
         }
-        put("txid", json!(tx.txid));
-        put("wtxid", json!(tx.txid));
-        let tx_store = &self.open.tx_store;
-        put("mempoolconflicts", json!(tx_store.mempool_conflicts(&tx.txid)));
-        put("walletconflicts", json!(tx_store.wallet_conflicts(tx)));
-        if let Some(sent) = self.open.wallet.outgoing_payment(&self.chain, &tx.txid) {
-            if let Some(txid) = sent.replaced_by {
-                put("replaced_by_txid", json!(txid));
-            }
-            if let Some(txid) = sent.replaces {
-                put("replaces_txid", json!(txid));
-            }
-            if !sent.comment.is_empty() {
-                put("comment", json!(sent.comment));
-            }
-            if !sent.to.is_empty() {
-                put("to", json!(sent.to));
-            }
-        }
-        put("time", json!(tx.seen));
-        put("timereceived", json!(tx.seen));
-        put("bip125-replaceable", json!(self.replaceability(tx)?));
-        Ok(())
+        Ok(described)
     }
 
     /// Whether an unconfirmed transaction signals BIP125, itself or through a mempool ancestor.
-    fn replaceability(&self, tx: &WalletTx) -> Result<&'static str, MempoolStopped> {
+    fn replaceability(&self, tx: &WalletTx) -> Result<Replaceability, MempoolStopped> {
         let Some(unconfirmed) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
-            return Ok("no");
+            return Ok(Replaceability::No);
         };
         if signals_replacement(&unconfirmed) {
-            return Ok("yes");
+            return Ok(Replaceability::Yes);
         }
         if tx.status != TxStatus::Mempool {
-            return Ok("unknown");
+            return Ok(Replaceability::Unknown);
         }
         let mempool = &self.call.context.mempool;
         let is_inherited = mempool
@@ -311,8 +298,12 @@ impl<'a, 'w> HistoryView<'a, 'w> {
             .iter()
             .filter_map(|entry| mempool.get_cached(&entry.txid))
             .any(|ancestor| signals_replacement(&ancestor));
-        Ok(if is_inherited { "yes" } else { "no" })
+        Ok(if is_inherited { Replaceability::Yes } else { Replaceability::No })
     }
+}
+
+fn negated(amount: Amount) -> SignedAmount {
+    SignedAmount::from_satoshis(-i128::from(amount.units()))
 }
 
 /// Whether one of the transaction's own inputs signals BIP125 replaceability.
@@ -320,11 +311,11 @@ fn signals_replacement(tx: &Transaction) -> bool {
     tx.inputs.iter().any(|input| input.sequence <= SEQUENCE_REPLACEABLE)
 }
 
-fn listtransactions(call: &Call<'_>) -> RpcResult {
-    let count: i64 = call.args.integer("count")?.unwrap_or(10);
-    let skip: i64 = call.args.integer("skip")?.unwrap_or(0);
-    let label = call.args.text("label");
-    if label == Some("") {
+fn listtransactions(call: &Call<'_>) -> RpcResult<Vec<HistoryEntry>> {
+    let count: i64 = call.args.integer_or_default("count")?;
+    let skip: i64 = call.args.integer_or_default("skip")?;
+    let label = call.args.text_or_default("label")?;
+    if label.is_empty() {
         return Err(RpcError::invalid_parameter(
             "Label argument must be a valid label name or \"*\".",
         ));
@@ -335,22 +326,21 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
         usize::try_from(skip).map_err(|_| RpcError::invalid_parameter("Negative from"))?;
 
     call.wallet()?.with_synced(|open| {
-        let view = HistoryView::new(call, open).with_label(label);
+        let view = HistoryView::new(call, open).with_label(Some(label));
         let mut newest_entries = Vec::new();
         for tx in open.tx_store.newest_first() {
             if newest_entries.len() == count {
                 break;
             }
-            let entries = view.entries(&tx);
-            let skipped = skip.min(entries.len());
+            let transfers = view.transfers(&tx);
+            let skipped = skip.min(transfers.len());
             skip -= skipped;
-            let wanted = entries.into_iter().rev().skip(skipped).take(count - newest_entries.len());
-            for entry in wanted {
-                newest_entries.push(view.render(&entry, &tx)?);
-            }
+            let missing = count - newest_entries.len();
+            let wanted = transfers.into_iter().rev().skip(skipped).take(missing).collect();
+            newest_entries.extend(view.entries_of(&tx, wanted)?);
         }
-        let listed = join_with_commas(newest_entries.into_iter().rev());
-        call.raw_result(wrap_in_place("[", listed, "]"))
+        newest_entries.reverse();
+        Ok(newest_entries)
     })
 }
 
@@ -361,12 +351,12 @@ fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
 
 /// Lists the entries above the point at which `blockhash` meets the wallet's chain. If that block
 /// is stale, `removed` lists the entries of the blocks that were disconnected.
-fn listsinceblock(call: &Call<'_>) -> RpcResult {
-    let target: i64 = call.args.integer("target_confirmations")?.unwrap_or(1);
+fn listsinceblock(call: &Call<'_>) -> RpcResult<JsonText<ListSinceBlock>> {
+    let target: i64 = call.args.integer_or_default("target_confirmations")?;
     let Ok(target @ 1..) = u32::try_from(target) else {
         return Err(RpcError::invalid_parameter("Invalid parameter"));
     };
-    let include_removed = call.args.boolean("include_removed").unwrap_or(true);
+    let include_removed = call.args.boolean_or_default("include_removed")?;
     let since = match call.args.text("blockhash") {
         None | Some("") => None,
         Some(_) => call.args.block_hash("blockhash")?,
@@ -374,7 +364,7 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
 
     call.wallet()?.with_synced(|open| {
         let mut view = HistoryView::new(call, open).with_label(call.args.text("label"));
-        view.include_change = call.args.boolean("include_change").unwrap_or(false);
+        view.include_change = call.args.boolean_or_default("include_change")?;
 
         // A removed transaction is listed even if the active chain conflicts with it.
         view.include_conflicted = true;
@@ -396,20 +386,19 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
             .tx_store
             .history_since(first_height)
             .filter(|tx| fork_height.is_none_or(|height| !conflicts_at_or_below(tx, height)))
-            .map(|tx| view.rendered_entries(&tx));
-        let mut lists = entries.process_results(|entries| join_with_commas(entries.flatten()))?;
-        if include_removed {
-            lists.push_str(r#"],"removed":["#);
-            lists.push_str(&join_with_commas(removed));
-        }
+            .map(|tx| view.entries(&tx));
 
         // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
         let (tip, tip_height) = open.tx_store.tip();
         // The tip has one confirmation, so this is the height that has `target` of them.
         let last_height = tip_height.saturating_add(1).saturating_sub(target);
-        let last_block = call.context.reader().ancestor(&tip, last_height).unwrap_or(tip);
-        let end = format!(r#"],"lastblock":"{last_block}"}}"#);
-        call.raw_result(wrap_in_place(r#"{"transactions":["#, lists, &end))
+        let lastblock = call.context.reader().ancestor(&tip, last_height).unwrap_or(tip);
+        let removed = include_removed.then_some(removed);
+        // A miner's whole history has a million entries, so only their text is kept.
+        entries.process_results(|entries| {
+            let transactions = LazyList::new(entries.flatten());
+            JsonText::of_view(&ListSinceBlock { transactions, removed, lastblock }, 0)
+        })?
     })
 }
 
@@ -435,23 +424,26 @@ fn walk_back_to_fork(
     }
 }
 
-/// The serialized history entries of the wallet's transactions in a block.
-fn entries_in_block(view: &HistoryView<'_, '_>, hash: &BlockHash) -> Result<Vec<String>, RpcError> {
+/// The history entries of the wallet's transactions in a block.
+fn entries_in_block(
+    view: &HistoryView<'_, '_>,
+    hash: &BlockHash,
+) -> Result<Vec<HistoryEntry>, RpcError> {
     let block = db_read(view.call.context.reader().block(hash))?
         .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
     let entries = block
         .transactions
         .iter()
         .filter_map(|tx| view.open.tx_store.transaction(&tx.txid()))
-        .map(|tx| view.rendered_entries(&tx))
+        .map(|tx| view.entries(&tx))
         .flatten_ok()
         .try_collect()?;
     Ok(entries)
 }
 
-fn gettransaction(call: &Call<'_>) -> RpcResult {
+fn gettransaction(call: &Call<'_>) -> RpcResult<GetTransaction> {
     let txid = call.args.required_txid("txid")?;
-    let verbose = call.args.boolean("verbose").unwrap_or(false);
+    let verbose = call.args.boolean_or_default("verbose")?;
     call.wallet()?.with_synced(|open| {
         let tx = open
             .tx_store
@@ -459,7 +451,6 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
             .ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
         let view = HistoryView::new(call, open);
 
-        let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
         let is_immature_coinbase = match tx.status {
             TxStatus::Block { height, .. } => tx.is_coinbase && open.tx_store.is_immature(height),
@@ -468,39 +459,47 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         // An immature or orphaned coinbase does not count towards `amount`, but is in `details`.
         // The fee is reported separately, so it is added back to the balance change.
         let net_amount = if is_immature_coinbase { 0 } else { tx.balance_change() + fee };
-        fields.insert("amount".into(), signed_amount(net_amount));
-        if tx.fee.is_some() {
-            fields.insert("fee".into(), signed_amount(-fee));
-        }
-        view.put_common(&tx, |name, value| {
-            fields.insert(name.to_owned(), value);
-        })?;
-        let details = view.entries(&tx).into_iter().map(Value::Object);
-        fields.insert("details".into(), details.collect());
+        let transaction = view.describe(&tx)?;
 
-        if let Some(raw_tx) = wallet_transaction(&call.wallet_context(), open, &txid)? {
-            fields.insert("hex".into(), json!(hex::encode(raw_tx.to_bytes())));
-            if verbose {
-                let version = call.context.spec().address_version;
-                let mut decoded = json!(core_types::decoded(&raw_tx, version));
-                for change in tx.credits.iter().filter(|credit| open.is_change(&credit.hash)) {
-                    decoded["vout"][change.vout as usize]["ischange"] = json!(true);
-                }
-                fields.insert("decoded".into(), decoded);
-            }
-        }
-
+        let raw_tx = wallet_transaction(&call.wallet_context(), open, &txid)?;
+        let to_decode = raw_tx.as_ref().filter(|_| verbose);
         let (hash, height) = open.tx_store.tip();
-        let last_processed = json!({ "hash": hash, "height": height });
-        fields.insert("lastprocessedblock".into(), last_processed);
-        Ok(Value::Object(fields))
+        Ok(GetTransaction {
+            amount: SignedAmount::from_satoshis(net_amount),
+            fee: tx.fee.map(negated),
+            transaction,
+            details: view.transfers(&tx),
+            hex: raw_tx.as_ref().map(|raw_tx| hex::encode(raw_tx.to_bytes())),
+            decoded: to_decode.map(|raw_tx| decode_with_change(call, open, &tx, raw_tx)),
+            lastprocessedblock: BlockId { hash, height },
+        })
     })
 }
 
-fn abandontransaction(call: &Call<'_>) -> RpcResult {
+/// Decodes a wallet transaction, and marks its outputs to change addresses.
+fn decode_with_change(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    tx: &WalletTx,
+    raw_tx: &Transaction,
+) -> DecodedTransaction<DecodedWalletOutput> {
+    let change: HashSet<usize> = tx
+        .credits
+        .iter()
+        .filter(|credit| open.is_change(&credit.hash))
+        .map(|credit| credit.vout as usize)
+        .collect();
+    let decoded = core_types::decoded(raw_tx, call.context.spec().address_version);
+    decoded.map_outputs(|output| {
+        let ischange = change.contains(&output.n).then_some(true);
+        DecodedWalletOutput { output, ischange }
+    })
+}
+
+fn abandontransaction(call: &Call<'_>) -> RpcResult<()> {
     let txid = call.args.required_txid("txid")?;
     call.wallet()?.with_synced(|open| {
         abandon(&call.wallet_context(), open, &txid)?;
-        Ok(Value::Null)
+        Ok(())
     })
 }

@@ -6,63 +6,60 @@ use quarry_core::keys::{PublicKey, SecretKey};
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::input::trim;
 use quarry_wallet::{Descriptor, KdfParams, WalletError};
-use serde_json::{Value, json};
 
-use super::addresses::address_of;
+use super::addresses::{LABEL, address_of};
 use super::descriptors::import_one;
 use crate::error::{RpcError, code};
 use crate::methods::util::messages::signature_of;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{DumpPrivKey, EncryptWallet, MessageSignature};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// Maximum unlock timeout in seconds, about three years (Bitcoin Core, `MAX_SLEEP_TIME`).
 const MAX_UNLOCK_SECONDS: u64 = 100_000_000;
 
-pub(crate) const ENCRYPTWALLET: Method = Method {
+pub(crate) const ENCRYPTWALLET: Method<EncryptWallet> = Method {
     name: "encryptwallet",
     params: &[required("passphrase", Kind::Text, "The passphrase; must not be empty")],
     description: "Encrypts and locks the wallet. The recovery phrase does not change, and existing \
         backups remain unencrypted.",
-    result: "\"str\" (string) further instructions",
     run: encryptwallet,
 };
 
-pub(crate) const WALLETPASSPHRASE: Method = Method {
+pub(crate) const WALLETPASSPHRASE: Method<()> = Method {
     name: "walletpassphrase",
     params: &[
         required("passphrase", Kind::Text, "The wallet passphrase"),
         required("timeout", Kind::Integer, "The time in seconds until the wallet locks again"),
     ],
     description: "Unlocks the wallet for signing until the timeout expires.",
-    result: "null",
     run: walletpassphrase,
 };
 
-pub(crate) const WALLETPASSPHRASECHANGE: Method = Method {
+pub(crate) const WALLETPASSPHRASECHANGE: Method<()> = Method {
     name: "walletpassphrasechange",
     params: &[
         required("oldpassphrase", Kind::Text, "The current passphrase"),
         required("newpassphrase", Kind::Text, "The new passphrase"),
     ],
     description: "Changes the wallet passphrase.",
-    result: "null",
     run: walletpassphrasechange,
 };
 
-pub(crate) const WALLETLOCK: Method = Method {
+pub(crate) const WALLETLOCK: Method<()> = Method {
     name: "walletlock",
     params: &[],
     description: "Locks the wallet by removing its private keys from memory. Unlock it with \
         walletpassphrase.",
-    result: "null",
     run: walletlock,
 };
 
-pub(crate) const DUMPPRIVKEY: Method = Method {
+pub(crate) const DUMPPRIVKEY: Method<DumpPrivKey> = Method {
     name: "dumpprivkey",
     params: &[required("address", Kind::Text, "A wallet address")],
     description: "Returns the private key of an address. Together with a public descriptor from \
         listdescriptors, it reveals all of the wallet's keys on this network, so never share both.",
-    result: "\"str\" (string) the private key in WIF",
     run: dumpprivkey,
 };
 
@@ -71,49 +68,46 @@ const RESCAN: Param = optional(
     Kind::Boolean,
     "Ignored: the address index always finds the whole history immediately",
 )
-.with_default("true");
+.with_default(DefaultValue::Boolean(true));
 
-pub(crate) const IMPORTPRIVKEY: Method = Method {
+pub(crate) const IMPORTPRIVKEY: Method<()> = Method {
     name: "importprivkey",
     params: &[
         required("privkey", Kind::Text, "The private key in WIF, for a compressed public key"),
-        optional("label", Kind::Text, "The label for the address"),
+        LABEL,
         RESCAN,
     ],
     description: "Imports a private key, like importdescriptors with pkh(KEY). It cannot be \
         restored from the recovery phrase.",
-    result: "null",
     run: importprivkey,
 };
 
-pub(crate) const IMPORTADDRESS: Method = Method {
+pub(crate) const IMPORTADDRESS: Method<()> = Method {
     name: "importaddress",
     params: &[
         required("address", Kind::Text, "The address to watch"),
-        optional("label", Kind::Text, "The label for the address"),
+        LABEL,
         RESCAN,
         optional("p2sh", Kind::Boolean, "Must be false: P2SH is not supported")
-            .with_default("false"),
+            .with_default(DefaultValue::Boolean(false)),
     ],
     description: "Adds an address to a watch-only wallet, like importdescriptors with \
         addr(ADDRESS).",
-    result: "null",
     run: importaddress,
 };
 
-pub(crate) const IMPORTPUBKEY: Method = Method {
+pub(crate) const IMPORTPUBKEY: Method<()> = Method {
     name: "importpubkey",
     params: &[
         required("pubkey", Kind::Text, "The hex-encoded compressed public key"),
-        optional("label", Kind::Text, "The label for the address"),
+        LABEL,
         RESCAN,
     ],
     description: "Adds a public key to a watch-only wallet, like importdescriptors with pkh(KEY).",
-    result: "null",
     run: importpubkey,
 };
 
-pub(crate) const SIGNMESSAGE: Method = Method {
+pub(crate) const SIGNMESSAGE: Method<MessageSignature> = Method {
     name: "signmessage",
     params: &[
         required("address", Kind::Text, "The wallet address whose key signs"),
@@ -121,11 +115,10 @@ pub(crate) const SIGNMESSAGE: Method = Method {
     ],
     description: "Signs a message with the private key of an address, in Bitcoin's signed message \
         format.",
-    result: "\"str\" (string) the base64-encoded signature",
     run: signmessage,
 };
 
-fn encryptwallet(call: &Call<'_>) -> RpcResult {
+fn encryptwallet(call: &Call<'_>) -> RpcResult<EncryptWallet> {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
     wallet.with_keys(|wallet| {
@@ -151,13 +144,13 @@ fn encryptwallet(call: &Call<'_>) -> RpcResult {
         )?;
         Ok(wallet.lock()?)
     })?;
-    Ok(json!(
+    Ok(EncryptWallet(
         "wallet encrypted; unlock it with walletpassphrase to spend. Existing backups are not \
-         encrypted."
+         encrypted.",
     ))
 }
 
-fn walletpassphrase(call: &Call<'_>) -> RpcResult {
+fn walletpassphrase(call: &Call<'_>) -> RpcResult<()> {
     let passphrase = call.args.required_text("passphrase")?;
     let wallet = call.wallet()?;
     // As in Bitcoin Core, an unencrypted wallet is reported before any other argument error.
@@ -181,10 +174,10 @@ fn walletpassphrase(call: &Call<'_>) -> RpcResult {
     let clock = call.context.clock.clone();
     let stop = call.context.stop.clone();
     wallet.loaded.unlock(passphrase, duration, clock, stop, call.runtime)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
+fn walletpassphrasechange(call: &Call<'_>) -> RpcResult<()> {
     let old = call.args.required_text("oldpassphrase")?;
     let new = call.args.required_text("newpassphrase")?;
     if old.is_empty() || new.is_empty() {
@@ -201,12 +194,12 @@ fn walletpassphrasechange(call: &Call<'_>) -> RpcResult {
         }
         Ok(changed?)
     })?;
-    Ok(Value::Null)
+    Ok(())
 }
 
-fn walletlock(call: &Call<'_>) -> RpcResult {
+fn walletlock(call: &Call<'_>) -> RpcResult<()> {
     call.wallet()?.loaded.lock()?;
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// The selected wallet's private key for an address, if it has one. Fails if the wallet is locked.
@@ -219,7 +212,7 @@ fn secret_key(call: &Call<'_>, hash: &PubkeyHash) -> Result<Option<SecretKey>, R
     })
 }
 
-fn dumpprivkey(call: &Call<'_>) -> RpcResult {
+fn dumpprivkey(call: &Call<'_>) -> RpcResult<DumpPrivKey> {
     let spec = call.context.spec();
     let text = call.args.required_text("address")?;
     let hash = address_of(call, text)?;
@@ -227,10 +220,10 @@ fn dumpprivkey(call: &Call<'_>) -> RpcResult {
         let message = format!("Private key for address {text} is not known");
         RpcError::new(code::WALLET_ERROR, message)
     })?;
-    Ok(json!(key.to_wif(spec.wif_version).as_str()))
+    Ok(DumpPrivKey(key.to_wif(spec.wif_version).as_str().to_owned()))
 }
 
-fn importprivkey(call: &Call<'_>) -> RpcResult {
+fn importprivkey(call: &Call<'_>) -> RpcResult<()> {
     let text = call.args.required_text("privkey")?;
     let key =
         SecretKey::from_wif(trim(text), call.context.spec().wif_version).map_err(|error| {
@@ -240,8 +233,8 @@ fn importprivkey(call: &Call<'_>) -> RpcResult {
     import_one(call, Descriptor::of_secret(key))
 }
 
-fn importaddress(call: &Call<'_>) -> RpcResult {
-    if call.args.boolean("p2sh") == Some(true) {
+fn importaddress(call: &Call<'_>) -> RpcResult<()> {
+    if call.args.boolean_or_default("p2sh")? {
         return Err(RpcError::not_found(
             "Cannot use the p2sh flag with an address - use a script instead",
         ));
@@ -250,7 +243,7 @@ fn importaddress(call: &Call<'_>) -> RpcResult {
     import_one(call, Descriptor::of_hash(hash))
 }
 
-fn importpubkey(call: &Call<'_>) -> RpcResult {
+fn importpubkey(call: &Call<'_>) -> RpcResult<()> {
     let bytes = call.args.required_hex("pubkey", "Pubkey must be a hex string")?;
     let key = PublicKey::from_bytes(&bytes).map_err(|error| {
         let message = format!("Pubkey is not a valid public key: {error}");
@@ -259,7 +252,7 @@ fn importpubkey(call: &Call<'_>) -> RpcResult {
     import_one(call, Descriptor::of_public(key))
 }
 
-fn signmessage(call: &Call<'_>) -> RpcResult {
+fn signmessage(call: &Call<'_>) -> RpcResult<MessageSignature> {
     let version = call.context.spec().address_version;
     let hash = call.args.required_address("address", version)?;
     let message = call.args.required_text("message")?;

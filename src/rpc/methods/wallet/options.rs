@@ -16,7 +16,7 @@ use crate::json::core_types::WITNESS_SCALE_FACTOR;
 use crate::json::raw_transaction::{self, REPLACEABLE};
 use crate::json::scan_objects::first_hash;
 use crate::schema::arguments::{Arguments, type_name};
-use crate::schema::method::{Call, Kind, Param, optional};
+use crate::schema::method::{Call, DefaultValue, Kind, Param, optional};
 
 pub(crate) const INCLUDE_WATCHONLY: Param = optional(
     "include_watchonly",
@@ -25,7 +25,8 @@ pub(crate) const INCLUDE_WATCHONLY: Param = optional(
      all its keys",
 );
 pub(crate) const AVOID_REUSE: Param =
-    optional("avoid_reuse", Kind::Boolean, "Not supported: must be false").with_default("false");
+    optional("avoid_reuse", Kind::Boolean, "Not supported: must be false")
+        .with_default(DefaultValue::Boolean(false));
 
 /// Confirmation limits for automatic coin selection.
 pub(crate) const CONFIRMATIONS: &[Param] = &[
@@ -35,7 +36,7 @@ pub(crate) const CONFIRMATIONS: &[Param] = &[
         "Only select coins with at least this many confirmations; does not apply to preselected \
          inputs",
     )
-    .with_default("0"),
+    .with_default(DefaultValue::Integer(0)),
     optional("maxconf", Kind::Integer, "Only select coins with at most this many confirmations"),
 ];
 
@@ -52,7 +53,7 @@ pub(crate) const FUNDING: &[Param] = &[
         Kind::Boolean,
         "Allow spending unconfirmed outputs received from others",
     )
-    .with_default("false"),
+    .with_default(DefaultValue::Boolean(false)),
     optional(
         "change_address",
         Kind::Text,
@@ -77,7 +78,7 @@ pub(crate) const FUNDING: &[Param] = &[
         Kind::Integer,
         "The maximum transaction weight, at 4 weight units per byte",
     )
-    .with_default("400000"),
+    .with_default(DefaultValue::Integer(MAX_STANDARD_TX_WEIGHT)),
 ];
 
 /// Options of the methods that can return a transaction without broadcasting it.
@@ -87,7 +88,7 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
         Kind::Boolean,
         "Lock the selected coins if the transaction is not broadcast",
     )
-    .with_default("false")
+    .with_default(DefaultValue::Boolean(false))
     .with_alias("lockUnspents"),
     optional(
         "locktime",
@@ -107,27 +108,30 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
     ),
 ];
 
-/// Valid range of `max_tx_weight` (Bitcoin Core: 4 × `MIN_STANDARD_TX_NONWITNESS_SIZE` to
-/// `MAX_STANDARD_TX_WEIGHT`).
-const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
+/// Bitcoin Core's limit on the weight of a transaction that it relays.
+const MAX_STANDARD_TX_WEIGHT: i64 = 400_000;
 
-/// Valid range of an input's weight: from an input without a script to `MAX_STANDARD_TX_WEIGHT`.
-const INPUT_WEIGHTS: RangeInclusive<i64> = 165..=400_000;
+/// Valid range of `max_tx_weight`. It starts at 4 × Bitcoin Core's
+/// `MIN_STANDARD_TX_NONWITNESS_SIZE`.
+const MAX_WEIGHTS: RangeInclusive<i64> = 260..=MAX_STANDARD_TX_WEIGHT;
+
+/// Valid range of an input's weight. It starts at the weight of an input without a script.
+const INPUT_WEIGHTS: RangeInclusive<i64> = 165..=MAX_STANDARD_TX_WEIGHT;
 
 /// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
 pub(crate) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
-    match call.args.boolean(AVOID_REUSE.name) {
-        Some(true) => Err(RpcError::new(
+    if call.args.boolean_or_default(AVOID_REUSE.name)? {
+        return Err(RpcError::new(
             code::WALLET_ERROR,
             "wallet does not have the \"avoid reuse\" feature enabled",
-        )),
-        Some(false) | None => Ok(()),
+        ));
     }
+    Ok(())
 }
 
 /// Parses the [`CONFIRMATIONS`] options into a range.
 pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
-    let min: i64 = options.integer("minconf")?.unwrap_or(0);
+    let min: i64 = options.integer_or_default("minconf")?;
     if min < 0 {
         return Err(RpcError::invalid_parameter("Negative minconf"));
     }
@@ -164,14 +168,12 @@ pub(crate) fn apply_options(
     }
     let payers = options.list("subtract_fee_from_outputs");
     request.fee_payers = fee_payers(call, &request.recipients, payers.unwrap_or_default())?;
-    request.include_unsafe = options.boolean("include_unsafe").unwrap_or(false);
+    request.include_unsafe = options.boolean_or_default("include_unsafe")?;
     request.confirmations = confirmations(options)?;
     request.lock_time = raw_transaction::lock_time(options)?.or(request.lock_time);
-    request.replaceable = options.boolean(REPLACEABLE.name).unwrap_or(true);
+    request.replaceable = options.boolean_or_default(REPLACEABLE.name)?;
     request.max_fee = call.context.wallet.max_tx_fee();
-    if let Some(weight) = max_tx_weight(options)? {
-        request.max_bytes = weight / WITNESS_SCALE_FACTOR as u64;
-    }
+    request.max_bytes = max_tx_weight(options)? / WITNESS_SCALE_FACTOR as u64;
 
     if options.text("change_type").is_some() && request.change.is_some() {
         return Err(RpcError::invalid_parameter(
@@ -202,17 +204,14 @@ fn change_position(
 }
 
 /// Reads the `max_tx_weight` option.
-fn max_tx_weight(options: &Arguments<'_>) -> Result<Option<u64>, RpcError> {
-    let Some(weight) = options.integer::<i64>("max_tx_weight")? else {
-        return Ok(None);
-    };
-    match u64::try_from(weight) {
-        Ok(weight) if MAX_WEIGHTS.contains(&weight) => Ok(Some(weight)),
-        Ok(_) | Err(_) => {
-            let message = "Maximum transaction weight must be between 260 and 400000";
-            Err(RpcError::new(code::WALLET_ERROR, message))
-        }
+fn max_tx_weight(options: &Arguments<'_>) -> Result<u64, RpcError> {
+    let weight: i64 = options.integer_or_default("max_tx_weight")?;
+    if !MAX_WEIGHTS.contains(&weight) {
+        let (min, max) = MAX_WEIGHTS.into_inner();
+        let message = format!("Maximum transaction weight must be between {min} and {max}");
+        return Err(RpcError::new(code::WALLET_ERROR, message));
     }
+    Ok(weight.cast_unsigned())
 }
 
 /// Requires a weight or a public key for each of `coins` that is not the wallet's, as Bitcoin Core
@@ -362,11 +361,16 @@ fn invalid_payer(problem: String) -> RpcError {
 }
 
 /// Locks the inputs of an unbroadcast transaction if `lock_unspents` is set.
-pub(crate) fn lock_inputs(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
-    if options.boolean("lock_unspents").unwrap_or(false) {
+pub(crate) fn lock_inputs(
+    open: &mut OpenWallet<'_>,
+    options: &Arguments<'_>,
+    tx: &Transaction,
+) -> Result<(), RpcError> {
+    if options.boolean_or_default("lock_unspents")? {
         let outpoints = tx.inputs.iter().map(|input| input.previous_output);
         open.locked_coins.extend(outpoints);
     }
+    Ok(())
 }
 
 #[cfg(test)]

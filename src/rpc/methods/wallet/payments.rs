@@ -11,14 +11,13 @@ use quarry_wallet::service::fate::{
 };
 use quarry_wallet::service::{Error, NextChange, OpenWallet, idempotency};
 use quarry_wallet::{Total, WalletTx};
-use serde_json::json;
 use tokio::time::sleep;
 
 use crate::error::RpcError;
 use crate::results::{
     DecimalAmount, ListPaymentChanges, ListPayments, PaymentEntry, ReceivedAmount, RewardTotals,
 };
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::schema::method::{Call, DefaultValue, Kind, Method, RpcResult, optional, required};
 
 /// The longest wait for a change, in seconds, so that a vanished client cannot hold a connection
 /// forever.
@@ -27,25 +26,18 @@ const MAX_WAIT_SECONDS: u64 = 600;
 /// signals the end of the download, so the call checks again at this interval.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(crate) const GETPAYMENT: Method = Method {
+pub(crate) const GETPAYMENT: Method<PaymentEntry> = Method {
     name: "getpayment",
     params: &[required("txid", Kind::Text, "The transaction id")],
-    description: "Quarry: returns the state of a payment of the wallet, which need not be loaded. \
-        `direction` is sent, received or internal. `state` is confirmed, pending (in the mempool), \
-        waiting, dropped, replaced or lost; the last four have a `reason`. If others have added \
-        inputs, `amount` is the net amount. Whatever the direction, `received` has each address of \
-        the wallet that the transaction pays, apart from change.",
-    result: "{\"txid\": \"hex\", \"direction\": \"str\", \"addresses\": [\"str\", ...], \
-        \"amount\": n, \"received\": [{\"address\": \"str\", \"amount\": n, \"label\": \"str\"}, \
-        ...], \"fee\": n|null, \"time\": n, \"confirmations\": n, \"state\": \"str\", \
-        \"reason\": \"str\"|null, \"replaced_by\"?: \"hex\", \"id\"?: \"str\"} (object)",
+    description: "Quarry: returns the state of a payment of the wallet, which need not be loaded.",
     run: getpayment,
 };
 
-pub(crate) const LISTPAYMENTS: Method = Method {
+pub(crate) const LISTPAYMENTS: Method<ListPayments> = Method {
     name: "listpayments",
     params: &[
-        optional("count", Kind::Integer, "The number of payments").with_default("20"),
+        optional("count", Kind::Integer, "The number of payments")
+            .with_default(DefaultValue::Integer(20)),
         optional(
             "id",
             Kind::Text,
@@ -53,14 +45,11 @@ pub(crate) const LISTPAYMENTS: Method = Method {
         ),
     ],
     description: "Quarry: returns the latest payments of the wallet, which need not be loaded, \
-        oldest first and as getpayment describes them. It also sums up the block rewards; the lost \
-        ones are those that the active chain does not have.",
-    result: "{\"payments\": [{...}, ...], \"omitted\": n, \"rewards\": {\"count\": n, \
-        \"amount\": n, \"lost_count\": n, \"lost_amount\": n}} (object)",
+        and sums up its block rewards.",
     run: listpayments,
 };
 
-pub(crate) const LISTPAYMENTCHANGES: Method = Method {
+pub(crate) const LISTPAYMENTCHANGES: Method<ListPaymentChanges> = Method {
     name: "listpaymentchanges",
     params: &[
         optional(
@@ -74,36 +63,29 @@ pub(crate) const LISTPAYMENTCHANGES: Method = Method {
             Kind::Integer,
             "Each block changes a confirmed payment until it has this many confirmations",
         )
-        .with_default("1"),
+        .with_default(DefaultValue::Integer(1)),
         optional("wait", Kind::Integer, "Seconds to wait for a change, from 0 to 600")
-            .with_default("20"),
+            .with_default(DefaultValue::Integer(20)),
     ],
     description: "Quarry: waits until payments of the wallet, which need not be loaded, have \
-        changed since the cursor. Returns them as getpayment describes them now, with the cursor \
-        for the next call. A cursor outlasts restarts and reorgs, after which a payment may be \
-        listed again. `syncing` means that a payment seems to have failed, and that all changes \
-        are held back until the node has its peers' blocks. The call fails while the wallet cannot \
-        save a change.",
-    result: "{\"payments\": [{...}, ...], \"cursor\": \"str\", \"syncing\": true|false} (object)",
+        changed since the cursor, and returns them. A cursor outlasts restarts and reorgs, after \
+        which a payment may be listed again. The call fails while the wallet cannot save a change.",
     run: listpaymentchanges,
 };
 
-fn getpayment(call: &Call<'_>) -> RpcResult {
+fn getpayment(call: &Call<'_>) -> RpcResult<PaymentEntry> {
     let txid = call.args.required_txid("txid")?;
     call.read_wallet(|open| {
         let tx = open.tx_store.transaction(&txid).ok_or(Error::UnknownTransaction)?;
-        Ok(json!(payment_entry(call, open, &tx)))
+        Ok(payment_entry(call, open, &tx))
     })
 }
 
-fn listpayments(call: &Call<'_>) -> RpcResult {
-    let count: usize = call.args.integer("count")?.unwrap_or(20);
-    call.read_wallet(|open| {
-        let result = match call.args.text("id") {
-            Some(id) => payment_with_id(call, open, id, count),
-            None => latest_payments(call, open, count),
-        };
-        Ok(json!(result))
+fn listpayments(call: &Call<'_>) -> RpcResult<ListPayments> {
+    let count: usize = call.args.integer_or_default("count")?;
+    call.read_wallet(|open| match call.args.text("id") {
+        Some(id) => Ok(payment_with_id(call, open, id, count)),
+        None => Ok(latest_payments(call, open, count)),
     })
 }
 
@@ -138,10 +120,10 @@ fn reward_totals(active: Total, lost: Total) -> RewardTotals {
     }
 }
 
-fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
+fn listpaymentchanges(call: &Call<'_>) -> RpcResult<ListPaymentChanges> {
     let cursor = call.args.text("cursor").unwrap_or_default();
-    let confirmations: u32 = call.args.integer("confirmations")?.unwrap_or(1);
-    let wait: u64 = call.args.integer("wait")?.unwrap_or(20);
+    let confirmations: u32 = call.args.integer_or_default("confirmations")?;
+    let wait: u64 = call.args.integer_or_default("wait")?;
     if confirmations == 0 {
         return Err(RpcError::invalid_parameter("confirmations must be at least 1"));
     }
@@ -159,14 +141,19 @@ fn listpaymentchanges(call: &Call<'_>) -> RpcResult {
 }
 
 /// Returns the changes since `cursor` as soon as there are any, or an empty result at `deadline`.
-fn poll_changes(call: &Call<'_>, cursor: &str, confirmations: u32, deadline: Instant) -> RpcResult {
+fn poll_changes(
+    call: &Call<'_>,
+    cursor: &str,
+    confirmations: u32,
+    deadline: Instant,
+) -> RpcResult<ListPaymentChanges> {
     let mut cursor = cursor.to_owned();
     loop {
         let (changes, next_change) = read_changes(call, &cursor, confirmations)?;
         let remaining = deadline.saturating_duration_since(Instant::now());
         // A client passes `now` only to get its first cursor, so that call never waits.
         if !changes.payments.is_empty() || remaining.is_zero() || cursor.trim() == "now" {
-            return call.typed_result(&changes);
+            return Ok(changes);
         }
 
         let time_to_check = async {
@@ -177,7 +164,7 @@ fn poll_changes(call: &Call<'_>, cursor: &str, confirmations: u32, deadline: Ins
             }
         };
         if call.wait(Some(remaining), time_to_check).is_none() {
-            return call.typed_result(&changes);
+            return Ok(changes);
         }
         cursor = changes.cursor;
     }

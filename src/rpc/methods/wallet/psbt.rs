@@ -4,19 +4,18 @@ use quarry_core::primitives::Transaction;
 use quarry_wallet::Psbt;
 use quarry_wallet::service::psbt::{add_key_origins, signing_key};
 use quarry_wallet::service::{OpenWallet, spend, wallet_transaction};
-use serde_json::json;
 
 use super::raw::{FUND_OPTIONS, change_position, fund_raw};
 use crate::error::RpcError;
-use crate::json::amount::amount;
 use crate::json::raw_transaction::{LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble};
 use crate::methods::raw_transactions::psbt::{
     PSBT, PSBT_VERSION, fill_previous, finalize_all, psbt_argument, psbt_version, signing_result,
 };
 use crate::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
+use crate::results::{DecimalAmount, ProcessPsbt, WalletCreateFundedPsbt};
+use crate::schema::method::{Call, DefaultValue, Kind, Method, Param, RpcResult, optional};
 
-pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
+pub(crate) const WALLETCREATEFUNDEDPSBT: Method<WalletCreateFundedPsbt> = Method {
     name: "walletcreatefundedpsbt",
     params: &[
         optional(
@@ -32,32 +31,30 @@ pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
         optional(
             "bip32derivs",
             Kind::Boolean,
-            "Include BIP32 derivation paths for inputs and change (default: true)",
-        ),
+            "Include BIP32 derivation paths for inputs and change",
+        )
+        .with_default(DefaultValue::Boolean(true)),
         TX_VERSION,
         PSBT_VERSION,
     ],
     description: "Creates and funds a PSBT with everything an offline signer needs. Also works in \
         a watch-only wallet.",
-    result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
     run: walletcreatefundedpsbt,
 };
 
-pub(crate) const WALLETPROCESSPSBT: Method = Method {
+pub(crate) const WALLETPROCESSPSBT: Method<ProcessPsbt> = Method {
     name: "walletprocesspsbt",
     params: &[
         PSBT,
-        optional(
-            "sign",
-            Kind::Boolean,
-            "Sign the inputs for which the wallet has keys (default: true)",
-        ),
+        optional("sign", Kind::Boolean, "Sign the inputs for which the wallet has keys")
+            .with_default(DefaultValue::Boolean(true)),
         SIGHASH_TYPE,
-        optional("bip32derivs", Kind::Boolean, "Include BIP32 derivation paths (default: true)"),
-        optional("finalize", Kind::Boolean, "Finalize signed inputs (default: true)"),
+        optional("bip32derivs", Kind::Boolean, "Include BIP32 derivation paths")
+            .with_default(DefaultValue::Boolean(true)),
+        optional("finalize", Kind::Boolean, "Finalize signed inputs")
+            .with_default(DefaultValue::Boolean(true)),
     ],
     description: "Updates a PSBT with information from the wallet, and signs it.",
-    result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
     run: walletprocesspsbt,
 };
 
@@ -95,11 +92,11 @@ fn add_previous_transactions(
     Ok(())
 }
 
-fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
+fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult<WalletCreateFundedPsbt> {
     let replaceable = call.args.options("options")?.boolean(REPLACEABLE.name);
     let version = psbt_version(call.args)?;
     let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
-    let with_key_origins = call.args.boolean("bip32derivs").unwrap_or(true);
+    let with_key_origins = call.args.boolean_or_default("bip32derivs")?;
     call.wallet()?.with_synced(|open| {
         let add_inputs_by_default = tx.inputs.is_empty();
         let funded = fund_raw(call, open, &tx, add_inputs_by_default)?;
@@ -108,20 +105,20 @@ fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
         if with_key_origins {
             add_key_origins(open, &mut psbt);
         }
-        Ok(json!({
-            "psbt": psbt.to_text(),
-            "fee": amount(funded.fee),
-            "changepos": change_position(&funded),
-        }))
+        Ok(WalletCreateFundedPsbt {
+            psbt: psbt.to_text(),
+            fee: DecimalAmount(funded.fee),
+            changepos: change_position(&funded),
+        })
     })
 }
 
-fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
+fn walletprocesspsbt(call: &Call<'_>) -> RpcResult<ProcessPsbt> {
     let mut psbt = psbt_argument(call)?;
     check_hash_type(call)?;
-    let sign = call.args.boolean("sign").unwrap_or(true);
-    let with_key_origins = call.args.boolean("bip32derivs").unwrap_or(true);
-    let finalize = call.args.boolean("finalize").unwrap_or(true);
+    let sign = call.args.boolean_or_default("sign")?;
+    let with_key_origins = call.args.boolean_or_default("bip32derivs")?;
+    let finalize = call.args.boolean_or_default("finalize")?;
     call.wallet()?.with_synced(|open| {
         add_previous_transactions(call, open, &mut psbt)?;
         if with_key_origins {

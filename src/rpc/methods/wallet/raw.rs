@@ -4,7 +4,6 @@ use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, Transaction,
 use quarry_wallet::service::spend::SpendRequest;
 use quarry_wallet::service::{Error, OpenWallet, spend};
 use quarry_wallet::{PaymentError, PreparedTransaction};
-use serde_json::json;
 
 use super::fees;
 use super::fees::{FEE_PER_KILOBYTE, FEES};
@@ -12,9 +11,9 @@ use super::options::{
     CONFIRMATIONS, FUNDING, TX_OPTIONS, apply_options, check_solvable, lock_inputs,
 };
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
 use crate::json::raw_transaction::{ISWITNESS, decode, decode_unfunded};
-use crate::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, SIGN_RESULT, sign};
+use crate::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, sign};
+use crate::results::{DecimalAmount, FundRawTransaction, SignRawTransaction};
 use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 /// Bitcoin Core's message for given inputs that do not suffice while `add_inputs` is false.
@@ -22,7 +21,7 @@ const PRESELECTED_TOO_SMALL: &str = "The preselected coins total amount does not
     transaction target. Please allow other inputs to be automatically selected or include more \
     coins manually";
 
-pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
+pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method<SignRawTransaction> = Method {
     name: "signrawtransactionwithwallet",
     params: &[
         required("hexstring", Kind::Text, "The hex-encoded transaction"),
@@ -30,7 +29,6 @@ pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
         SIGHASH_TYPE,
     ],
     description: "Signs the inputs of a raw transaction that spend wallet coins.",
-    result: SIGN_RESULT,
     run: signrawtransactionwithwallet,
 };
 
@@ -46,7 +44,7 @@ const INPUT_WEIGHTS: &[Param] = &[optional(
      \"weight\": n}, ...]. All inputs count with the same size",
 )];
 
-pub(crate) const FUNDRAWTRANSACTION: Method = Method {
+pub(crate) const FUNDRAWTRANSACTION: Method<FundRawTransaction> = Method {
     name: "fundrawtransaction",
     params: &[
         required("hexstring", Kind::Text, "The hex-encoded transaction, with or without inputs"),
@@ -68,11 +66,10 @@ pub(crate) const FUNDRAWTRANSACTION: Method = Method {
     ],
     description: "Adds wallet inputs and change to a transaction to cover its outputs and fee. \
         Does not sign it.",
-    result: "{\"hex\": \"hex\", \"fee\": n, \"changepos\": n} (object)",
     run: fundrawtransaction,
 };
 
-fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult {
+fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult<SignRawTransaction> {
     let tx = decode(call.args.required_text("hexstring")?)?;
     call.wallet()?.with_synced(|open: &mut OpenWallet<'_>| {
         spend::check_unlocked(open)?;
@@ -80,16 +77,16 @@ fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult {
     })
 }
 
-fn fundrawtransaction(call: &Call<'_>) -> RpcResult {
+fn fundrawtransaction(call: &Call<'_>) -> RpcResult<FundRawTransaction> {
     let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
     call.wallet()?.with_synced(|open| {
         let add_inputs_by_default = true;
         let funded = fund_raw(call, open, &tx, add_inputs_by_default)?;
-        Ok(json!({
-            "hex": hex::encode(funded.tx.to_bytes()),
-            "fee": amount(funded.fee),
-            "changepos": change_position(&funded),
-        }))
+        Ok(FundRawTransaction {
+            hex: hex::encode(funded.tx.to_bytes()),
+            fee: DecimalAmount(funded.fee),
+            changepos: change_position(&funded),
+        })
     })
 }
 
@@ -135,7 +132,7 @@ pub(crate) fn fund_raw(
         add_inputs_by_default,
     };
     let funded = fund(call, open, draft)?;
-    lock_inputs(open, call.args.options("options")?, &funded.tx);
+    lock_inputs(open, call.args.options("options")?, &funded.tx)?;
     Ok(funded)
 }
 

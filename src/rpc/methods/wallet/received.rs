@@ -8,71 +8,60 @@ use quarry_core::util::input::trim;
 use quarry_wallet::service::OpenWallet;
 use quarry_wallet::service::addresses::{AddressBookEntry, labelled};
 use quarry_wallet::{Detail, Received};
-use serde_json::{Value, json};
 
 use super::addresses::address_of;
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::INCLUDE_WATCHONLY;
 use crate::error::{RpcError, code};
-use crate::json::amount::{amount, capped_amount};
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::json::amount::capped_amount;
+use crate::results::{DecimalAmount, ReceivedByAddressEntry, ReceivedByLabelEntry, TotalReceived};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
-const IMMATURE: Param = optional(
-    "include_immature_coinbase",
-    Kind::Boolean,
-    "Include immature coinbase outputs (default: false)",
-);
+const IMMATURE: Param =
+    optional("include_immature_coinbase", Kind::Boolean, "Include immature coinbase outputs")
+        .with_default(DefaultValue::Boolean(false));
 
-pub(crate) const GETRECEIVEDBYADDRESS: Method = Method {
+pub(crate) const GETRECEIVEDBYADDRESS: Method<TotalReceived> = Method {
     name: "getreceivedbyaddress",
     params: &[required("address", Kind::Text, "A wallet address"), MIN_CONFIRMATIONS, IMMATURE],
     description: "Returns the total amount received by an address, including spent outputs.",
-    result: "n (numeric) the amount in coins",
     run: getreceivedbyaddress,
 };
 
-pub(crate) const GETRECEIVEDBYLABEL: Method = Method {
+pub(crate) const GETRECEIVEDBYLABEL: Method<TotalReceived> = Method {
     name: "getreceivedbylabel",
     params: &[required("label", Kind::Text, "The label"), MIN_CONFIRMATIONS, IMMATURE],
     description: "Returns the total amount received by the addresses with a label, including spent \
         outputs.",
-    result: "n (numeric) the amount in coins",
     run: getreceivedbylabel,
 };
 
-pub(crate) const LISTRECEIVEDBYADDRESS: Method = Method {
+pub(crate) const LISTRECEIVEDBYADDRESS: Method<Vec<ReceivedByAddressEntry>> = Method {
     name: "listreceivedbyaddress",
     params: &[
         MIN_CONFIRMATIONS,
-        optional(
-            "include_empty",
-            Kind::Boolean,
-            "Include addresses that have received nothing (default: false)",
-        ),
+        optional("include_empty", Kind::Boolean, "Include addresses that have received nothing")
+            .with_default(DefaultValue::Boolean(false)),
         INCLUDE_WATCHONLY,
         optional("address_filter", Kind::Text, "Only list this address"),
         IMMATURE,
     ],
     description: "Lists the total amount received by each address, including spent outputs.",
-    result: "[{\"address\": \"str\", \"amount\": n, \"confirmations\": n, \"label\": \"str\", \
-        \"txids\": [\"hex\", ...]}, ...] (array)",
     run: listreceivedbyaddress,
 };
 
-pub(crate) const LISTRECEIVEDBYLABEL: Method = Method {
+pub(crate) const LISTRECEIVEDBYLABEL: Method<Vec<ReceivedByLabelEntry>> = Method {
     name: "listreceivedbylabel",
     params: &[
         MIN_CONFIRMATIONS,
-        optional(
-            "include_empty",
-            Kind::Boolean,
-            "Include labels that have received nothing (default: false)",
-        ),
+        optional("include_empty", Kind::Boolean, "Include labels that have received nothing")
+            .with_default(DefaultValue::Boolean(false)),
         INCLUDE_WATCHONLY,
         IMMATURE,
     ],
     description: "Lists the total amount received by each label, including spent outputs.",
-    result: "[{\"amount\": n, \"confirmations\": n, \"label\": \"str\"}, ...] (array)",
     run: listreceivedbylabel,
 };
 
@@ -84,30 +73,31 @@ fn received(
     addresses: impl IntoIterator<Item = PubkeyHash>,
     detail: Detail,
 ) -> Result<BTreeMap<PubkeyHash, Received>, RpcError> {
-    let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(1);
-    let include_immature = call.args.boolean("include_immature_coinbase").unwrap_or(false);
+    let min_confirmations: i64 = call.args.integer_or_default("minconf")?;
+    let include_immature = call.args.boolean_or_default("include_immature_coinbase")?;
     let addresses = addresses.into_iter().collect();
     Ok(open.tx_store.received(&addresses, min_confirmations, include_immature, detail))
 }
 
-/// Formats a received total, capped at `MAX_MONEY`. It includes spent outputs, so it can exceed the
-/// money supply.
-fn total_amount(units: u128) -> Value {
-    amount(capped_amount(units.try_into().unwrap_or(u64::MAX)))
+/// Caps a received total at `MAX_MONEY`. It includes spent outputs, so it can exceed the money
+/// supply.
+fn total_amount(units: u128) -> DecimalAmount {
+    DecimalAmount(capped_amount(units.try_into().unwrap_or(u64::MAX)))
 }
 
-fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult {
+fn getreceivedbyaddress(call: &Call<'_>) -> RpcResult<TotalReceived> {
     let hash = address_of(call, call.args.required_text("address")?)?;
     call.wallet()?.with_synced(|open| {
         if !open.wallet.owns(&hash) {
             return Err(RpcError::new(code::WALLET_ERROR, "Address not found in wallet"));
         }
         let totals = received(call, open, [hash], Detail::Units)?;
-        Ok(total_amount(totals.get(&hash).map_or(0, |total| total.units)))
+        let units = totals.get(&hash).map_or(0, |total| total.units);
+        Ok(TotalReceived(total_amount(units)))
     })
 }
 
-fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
+fn getreceivedbylabel(call: &Call<'_>) -> RpcResult<TotalReceived> {
     let wanted = call.args.required_text("label")?;
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
@@ -117,12 +107,13 @@ fn getreceivedbylabel(call: &Call<'_>) -> RpcResult {
         if addresses.is_empty() {
             return Err(RpcError::new(code::WALLET_ERROR, "Label not found in wallet"));
         }
-        Ok(total_amount(totals.values().map(|total| total.units).sum()))
+        let units = totals.values().map(|total| total.units).sum();
+        Ok(TotalReceived(total_amount(units)))
     })
 }
 
-fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
-    let include_empty = call.args.boolean("include_empty").unwrap_or(false);
+fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult<Vec<ReceivedByAddressEntry>> {
+    let include_empty = call.args.boolean_or_default("include_empty")?;
     let filter = address_filter(call)?;
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
@@ -133,21 +124,21 @@ fn listreceivedbyaddress(call: &Call<'_>) -> RpcResult {
 
         let nothing = Received::default();
         let mut entries = Vec::new();
-        for (hash, AddressBookEntry { label, .. }) in &addresses {
-            let total = match totals.get(hash) {
+        for (hash, AddressBookEntry { label, .. }) in addresses {
+            let total = match totals.get(&hash) {
                 Some(total) => total,
                 None if include_empty => &nothing,
                 None => continue,
             };
-            entries.push(json!({
-                "address": call.context.address(*hash),
-                "amount": total_amount(total.units),
-                "confirmations": total.confirmations,
-                "label": label,
-                "txids": total.txids,
-            }));
+            entries.push(ReceivedByAddressEntry {
+                address: call.context.address(hash),
+                amount: total_amount(total.units),
+                confirmations: total.confirmations,
+                label,
+                txids: total.txids.iter().copied().collect(),
+            });
         }
-        Ok(Value::Array(entries))
+        Ok(entries)
     })
 }
 
@@ -181,8 +172,8 @@ impl LabelTotal {
     }
 }
 
-fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
-    let include_empty = call.args.boolean("include_empty").unwrap_or(false);
+fn listreceivedbylabel(call: &Call<'_>) -> RpcResult<Vec<ReceivedByLabelEntry>> {
+    let include_empty = call.args.boolean_or_default("include_empty")?;
     let coin_type = call.context.spec().coin_type;
     call.wallet()?.with_synced(|open| {
         let addresses = labelled(open.wallet, coin_type);
@@ -200,12 +191,10 @@ fn listreceivedbylabel(call: &Call<'_>) -> RpcResult {
             }
         }
 
-        let entries = by_label.into_iter().map(|(label, total)| {
-            json!({
-                "amount": total_amount(total.units),
-                "confirmations": total.confirmations.unwrap_or(0),
-                "label": label,
-            })
+        let entries = by_label.into_iter().map(|(label, total)| ReceivedByLabelEntry {
+            amount: total_amount(total.units),
+            confirmations: total.confirmations.unwrap_or(0),
+            label,
         });
         Ok(entries.collect())
     })

@@ -12,24 +12,28 @@ use quarry_wallet::service::pay::{self, Checks, Order, Receipt};
 use quarry_wallet::service::spend::{SpendRequest, TxMetadata};
 use quarry_wallet::service::{Error, coins_to_merge, spend};
 use quarry_wallet::spend::coin_selection::INPUT_BYTES;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::addresses::{address_of, unique_addresses};
 use super::fees;
-use super::fees::{CONF_TARGET, FEE_RATE, FeeReason};
+use super::fees::{CONF_TARGET, FEE_RATE};
 use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 use crate::error::{RpcError, code};
 use crate::json::raw_transaction::{REPLACEABLE, output_amount};
 use crate::methods::util::ESTIMATE_MODE;
-use crate::results::{DecimalAmount, MergeOutputs, SendFrom};
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::results::{
+    DecimalAmount, FeeReason, MergeOutputs, SendFrom, SendToAddress, SendToAddressResult, SentTxid,
+};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// The argument that leaves the choice of an address to the wallet.
 const ANY_ADDRESS: &str = "*";
 
 const COMMENT: Param = optional("comment", Kind::Text, "A comment, stored only in the wallet");
-const VERBOSE: Param =
-    optional("verbose", Kind::Boolean, "Return an object that includes the fee (default: false)");
+const VERBOSE: Param = optional("verbose", Kind::Boolean, "Return an object that includes the fee")
+    .with_default(DefaultValue::Boolean(false));
 const ID: Param = optional(
     "id",
     Kind::Text,
@@ -37,11 +41,8 @@ const ID: Param = optional(
      payment; it fails with -4 if that is lost or dropped, with -10 if the node must first catch \
      up with its network, and with -8 if a recipient or amount differs",
 );
-/// The result description of `sendtoaddress` and `sendmany`.
-const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \
-    \"change\": n, \"fee_reason\": \"str\"} (object)";
 
-pub(crate) const SENDFROM: Method = Method {
+pub(crate) const SENDFROM: Method<SendFrom> = Method {
     name: "sendfrom",
     params: &[
         required(
@@ -57,16 +58,11 @@ pub(crate) const SENDFROM: Method = Method {
     ],
     description: "Quarry: sends an amount using only the coins of one wallet address. Unlike \
         sendtoaddress, it returns -6 only if the funds are insufficient. Without an `id`, it fails \
-        with -4 while a payment with the same recipient and amount is waiting. `earlier` lists the \
-        equal payments that are waiting, and the last equal payment if that is lost or dropped. \
-        `shallow_origin` is the height of a block with fewer than 6 confirmations whose loss would \
-        erase this payment.",
-    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n, \"earlier\": [\"txid\", ...], \
-        \"shallow_origin\"?: n, \"repeated\"?: true|false} (object)",
+        with -4 while a payment with the same recipient and amount is waiting.",
     run: sendfrom,
 };
 
-pub(crate) const MERGEOUTPUTS: Method = Method {
+pub(crate) const MERGEOUTPUTS: Method<MergeOutputs> = Method {
     name: "mergeoutputs",
     params: &[
         required(
@@ -83,25 +79,19 @@ pub(crate) const MERGEOUTPUTS: Method = Method {
         FEE_RATE,
     ],
     description: "Quarry: merges up to 600 confirmed outputs of a similar depth in one \
-        transaction. `txid` is null if there is nothing to merge, and `complete` is false if \
-        another call would merge more.",
-    result: "{\"txid\": \"hex\"|null, \"inputs\": n, \"fee\": n, \"complete\": true|false} \
-        (object)",
+        transaction.",
     run: mergeoutputs,
 };
 
-pub(crate) const SENDTOADDRESS: Method = Method {
+pub(crate) const SENDTOADDRESS: Method<SendToAddressResult> = Method {
     name: "sendtoaddress",
     params: &[
         required("address", Kind::Text, "The recipient address"),
         required("amount", Kind::Amount, "The amount in coins"),
         COMMENT,
         optional("comment_to", Kind::Text, "The recipient's name, stored only in the wallet"),
-        optional(
-            "subtractfeefromamount",
-            Kind::Boolean,
-            "Deduct the fee from the amount sent (default: false)",
-        ),
+        optional("subtractfeefromamount", Kind::Boolean, "Deduct the fee from the amount sent")
+            .with_default(DefaultValue::Boolean(false)),
         REPLACEABLE,
         CONF_TARGET,
         ESTIMATE_MODE,
@@ -111,11 +101,10 @@ pub(crate) const SENDTOADDRESS: Method = Method {
         ID,
     ],
     description: "Sends an amount to an address. Change goes to a new address.",
-    result: SEND_RESULT,
     run: sendtoaddress,
 };
 
-pub(crate) const SENDMANY: Method = Method {
+pub(crate) const SENDMANY: Method<SendToAddressResult> = Method {
     name: "sendmany",
     params: &[
         optional("dummy", Kind::Text, "Must be empty"),
@@ -126,7 +115,7 @@ pub(crate) const SENDMANY: Method = Method {
             Kind::Integer,
             "Only spend coins with at least this many confirmations (ignored by Bitcoin Core)",
         )
-        .with_default("0"),
+        .with_default(DefaultValue::Integer(0)),
         COMMENT,
         optional(
             "subtractfeefrom",
@@ -141,7 +130,6 @@ pub(crate) const SENDMANY: Method = Method {
         ID,
     ],
     description: "Sends to multiple addresses in one transaction.",
-    result: SEND_RESULT,
     run: sendmany,
 };
 
@@ -183,7 +171,7 @@ fn pay_order(
     }
 }
 
-fn sendfrom(call: &Call<'_>) -> RpcResult {
+fn sendfrom(call: &Call<'_>) -> RpcResult<SendFrom> {
     let from = address_or_any(call, "from")?;
     let version = call.context.spec().address_version;
     let to = call.args.required_address("to", version)?;
@@ -199,19 +187,19 @@ fn sendfrom(call: &Call<'_>) -> RpcResult {
         Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
         other => RpcError::of_spend(other, code::WALLET_ERROR),
     })?;
-    Ok(json!(SendFrom {
+    Ok(SendFrom {
         txid: receipt.txid,
         fee: DecimalAmount(receipt.fee),
         change: DecimalAmount(receipt.change),
         earlier: receipt.risks.earlier,
         shallow_origin: receipt.risks.shallow_origin,
         repeated: receipt.is_repeated.then_some(true),
-    }))
+    })
 }
 
 /// Spends a batch of small coins to a single output. If there is nothing to merge, no transaction
 /// is sent.
-fn mergeoutputs(call: &Call<'_>) -> RpcResult {
+fn mergeoutputs(call: &Call<'_>) -> RpcResult<MergeOutputs> {
     let from = address_or_any(call, "from")?;
     let to = address_or_any(call, "to")?;
     let up_to = call.args.positive_amount("up_to")?;
@@ -244,15 +232,19 @@ fn mergeoutputs(call: &Call<'_>) -> RpcResult {
             fee = signed.fee;
         }
         let complete = coins_to_merge(&context, open, from, input_fee, up_to).is_empty();
-        Ok(json!(MergeOutputs { txid, inputs, fee: DecimalAmount(fee), complete }))
+        Ok(MergeOutputs { txid, inputs, fee: DecimalAmount(fee), complete })
     })
 }
 
 /// Sends `request` with the arguments that `sendtoaddress` and `sendmany` share. `reason` says
 /// where the fee rate came from, for the verbose result.
-fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
+fn pay(
+    call: &Call<'_>,
+    request: SpendRequest,
+    reason: FeeReason,
+) -> RpcResult<SendToAddressResult> {
     let request = SpendRequest {
-        replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(true),
+        replaceable: call.args.boolean_or_default(REPLACEABLE.name)?,
         max_fee: call.context.wallet.max_tx_fee(),
         ..request
     };
@@ -266,23 +258,23 @@ fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
     let Receipt { txid, fee, change, .. } = pay_order(call, &order, |error| {
         RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS)
     })?;
-    if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
-        return Ok(json!(txid));
+    if !call.args.boolean_or_default(VERBOSE.name)? {
+        return Ok(SendToAddressResult::Txid(SentTxid(txid)));
     }
-    Ok(json!({
-        "txid": txid,
-        "fee": DecimalAmount(fee),
-        "change": DecimalAmount(change),
-        "fee_reason": reason.name(),
+    Ok(SendToAddressResult::Verbose(SendToAddress {
+        txid,
+        fee: DecimalAmount(fee),
+        change: DecimalAmount(change),
+        fee_reason: reason,
     }))
 }
 
-fn sendtoaddress(call: &Call<'_>) -> RpcResult {
+fn sendtoaddress(call: &Call<'_>) -> RpcResult<SendToAddressResult> {
     let to = address_of(call, call.args.required_text("address")?)?;
     let amount = output_amount(call.args.any("amount").unwrap_or(&Value::Null))?;
     let (rate, reason) = fees::requested_rate(call)?;
     check_avoid_reuse(call)?;
-    let recipient_pays_fee = call.args.boolean("subtractfeefromamount").unwrap_or(false);
+    let recipient_pays_fee = call.args.boolean_or_default("subtractfeefromamount")?;
     let request = SpendRequest {
         fee_payers: if recipient_pays_fee { vec![0] } else { Vec::new() },
         ..SpendRequest::new(vec![(to, amount)], rate)
@@ -290,7 +282,7 @@ fn sendtoaddress(call: &Call<'_>) -> RpcResult {
     pay(call, request, reason)
 }
 
-fn sendmany(call: &Call<'_>) -> RpcResult {
+fn sendmany(call: &Call<'_>) -> RpcResult<SendToAddressResult> {
     if call.args.text("dummy").is_some_and(|dummy| !dummy.is_empty()) {
         return Err(RpcError::invalid_parameter("Dummy value must be set to \"\""));
     }
@@ -302,7 +294,7 @@ fn sendmany(call: &Call<'_>) -> RpcResult {
     let recipients = recipients(call, amounts)?;
     let payers = call.args.list("subtractfeefrom").unwrap_or_default();
     let fee_payers = fee_payers(call, &recipients, payers)?;
-    let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(0);
+    let min_confirmations: i64 = call.args.integer_or_default("minconf")?;
     let request = SpendRequest {
         fee_payers,
         confirmations: within(min_confirmations, i64::MAX),

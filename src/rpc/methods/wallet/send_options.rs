@@ -6,7 +6,7 @@ use quarry_wallet::service::{Error, OpenWallet, spend};
 use quarry_wallet::spend::coin_selection::INPUT_BYTES;
 use quarry_wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
 use quarry_wallet::{PaymentError, PreparedTransaction, Psbt, WalletCoin};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::addresses::{address_of, unique_addresses};
 use super::fees;
@@ -16,13 +16,15 @@ use super::psbt::{complete_psbt, sign_all, update_psbt};
 use super::raw::{Draft, fund, restore_inputs};
 use super::send::recipients;
 use crate::error::{RpcError, code};
-use crate::json::amount::amount;
 use crate::json::raw_transaction;
 use crate::json::raw_transaction::{REPLACEABLE, TX_VERSION};
 use crate::methods::raw_transactions::psbt::finalize_all;
 use crate::methods::util::ESTIMATE_MODE;
+use crate::results::{DecimalAmount, SendOutcome};
 use crate::schema::arguments::Arguments;
-use crate::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::schema::method::{
+    Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
+};
 
 /// The name of the option that lists preselected inputs.
 const INPUTS: &str = "inputs";
@@ -33,14 +35,12 @@ const BROADCAST_OPTIONS: &[Param] = &[
         Kind::Boolean,
         "If false, sign and return the transaction without broadcasting it",
     )
-    .with_default("true"),
-    optional("psbt", Kind::Boolean, "Return a PSBT instead of broadcasting").with_default("false"),
+    .with_default(DefaultValue::Boolean(true)),
+    optional("psbt", Kind::Boolean, "Return a PSBT instead of broadcasting")
+        .with_default(DefaultValue::Boolean(false)),
 ];
-const SEND_RESULT: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \
-    \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not \
-    broadcast, and is incomplete if the wallet lacks a key";
 
-pub(crate) const SENDALL: Method = Method {
+pub(crate) const SENDALL: Method<SendOutcome> = Method {
     name: "sendall",
     params: &[
         required(
@@ -65,7 +65,7 @@ pub(crate) const SENDALL: Method = Method {
                     Kind::Boolean,
                     "Skip coins that are worth less than the fee to spend them",
                 )
-                .with_default("false"),
+                .with_default(DefaultValue::Boolean(false)),
                 TX_VERSION,
             ],
             CONFIRMATIONS,
@@ -75,11 +75,10 @@ pub(crate) const SENDALL: Method = Method {
         ]),
     ],
     description: "Sends the wallet's entire balance, minus the fee.",
-    result: SEND_RESULT,
     run: sendall,
 };
 
-pub(crate) const SEND: Method = Method {
+pub(crate) const SEND: Method<SendOutcome> = Method {
     name: "send",
     params: &[
         required(
@@ -106,11 +105,10 @@ pub(crate) const SEND: Method = Method {
         TX_VERSION,
     ],
     description: "Creates, signs and broadcasts a transaction.",
-    result: SEND_RESULT,
     run: send,
 };
 
-fn sendall(call: &Call<'_>) -> RpcResult {
+fn sendall(call: &Call<'_>) -> RpcResult<SendOutcome> {
     let recipients = sweep_recipients(call)?;
     let options = call.args.options("options")?;
     let (rate, _) = fees::requested_rate_with_options(call, options)?;
@@ -133,7 +131,7 @@ fn sendall(call: &Call<'_>) -> RpcResult {
                 .map(|input| unspent_coin(open, &input.previous_output))
                 .collect::<Result<_, _>>()?
         } else {
-            let send_max = options.boolean("send_max").unwrap_or(false);
+            let send_max = options.boolean_or_default("send_max")?;
             let input_fee = if send_max { Some(rate.fee(INPUT_BYTES)?) } else { None };
             let any_address = None;
             let candidates = open
@@ -147,7 +145,7 @@ fn sendall(call: &Call<'_>) -> RpcResult {
             .map_err(|error| sweep_error(error, &recipients))?;
         let request = SpendRequest {
             lock_time,
-            replaceable: options.boolean(REPLACEABLE.name).unwrap_or(true),
+            replaceable: options.boolean_or_default(REPLACEABLE.name)?,
             max_fee: call.context.wallet.max_tx_fee(),
             ..sweep
         };
@@ -227,7 +225,7 @@ fn sweep_error(error: Error, recipients: &[(PubkeyHash, Option<Amount>)]) -> Rpc
     RpcError::new(code::WALLET_INSUFFICIENT_FUNDS, message)
 }
 
-fn send(call: &Call<'_>) -> RpcResult {
+fn send(call: &Call<'_>) -> RpcResult<SendOutcome> {
     let outputs = call.args.any("outputs").unwrap_or(&Value::Null);
     let options = call.args.options("options")?;
     let (inputs, lock_time) = inputs_and_lock_time(options)?;
@@ -275,8 +273,8 @@ fn finish(
     open: &mut OpenWallet<'_>,
     prepared: PreparedTransaction,
     options: &Arguments<'_>,
-) -> RpcResult {
-    let fee = amount(prepared.fee);
+) -> RpcResult<SendOutcome> {
+    let fee = DecimalAmount(prepared.fee);
 
     // Without all the keys, return a PSBT with the signatures that the wallet can provide.
     let is_foreign = |coin: &WalletCoin| !open.wallet.owns(&coin.coin.pubkey_hash);
@@ -287,26 +285,38 @@ fn finish(
             sign_all(call, open, &mut psbt)?;
             finalize_all(call, &mut psbt)?;
         }
-        lock_inputs(open, options, &prepared.tx);
-        return Ok(json!({ "complete": false, "fee": fee, "psbt": psbt.to_text() }));
+        lock_inputs(open, options, &prepared.tx)?;
+        return Ok(SendOutcome {
+            txid: None,
+            complete: false,
+            fee,
+            hex: None,
+            psbt: Some(psbt.to_text()),
+        });
     }
 
-    let as_psbt = options.boolean("psbt").unwrap_or(false);
-    if options.boolean("add_to_wallet").unwrap_or(true) && !as_psbt {
+    let as_psbt = options.boolean_or_default("psbt")?;
+    if options.boolean_or_default("add_to_wallet")? && !as_psbt {
         let signed = spend::send(&call.wallet_context(), open, prepared, TxMetadata::default())?;
-        return Ok(json!({ "txid": signed.txid, "complete": true, "fee": fee }));
+        return Ok(SendOutcome {
+            txid: Some(signed.txid),
+            complete: true,
+            fee,
+            hex: None,
+            psbt: None,
+        });
     }
 
     // The caller wants the signed transaction back, without a broadcast.
     let unsigned = prepared.tx.clone();
     let signed = spend::sign(&call.wallet_context(), open, prepared)?;
     let psbt = complete_psbt(call, open, &unsigned, &signed.tx)?;
-    lock_inputs(open, options, &unsigned);
-    Ok(json!({
-        "txid": signed.txid,
-        "complete": true,
-        "fee": fee,
-        "hex": hex::encode(signed.tx.to_bytes()),
-        "psbt": psbt.to_text(),
-    }))
+    lock_inputs(open, options, &unsigned)?;
+    Ok(SendOutcome {
+        txid: Some(signed.txid),
+        complete: true,
+        fee,
+        hex: Some(hex::encode(signed.tx.to_bytes())),
+        psbt: Some(psbt.to_text()),
+    })
 }

@@ -4,15 +4,14 @@ use std::collections::{HashMap, HashSet};
 
 use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction};
 use quarry_wallet::service::spend::previous_coins;
-use serde_json::json;
 
 use super::options::INCLUDE_WATCHONLY;
 use crate::error::{RpcError, code};
-use crate::json::amount::signed_amount;
 use crate::json::raw_transaction::decode_unfunded;
+use crate::results::{SignedAmount, SimulateRawTransaction};
 use crate::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
-pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
+pub(crate) const SIMULATERAWTRANSACTION: Method<SimulateRawTransaction> = Method {
     name: "simulaterawtransaction",
     params: &[
         required(
@@ -24,11 +23,10 @@ pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
     ],
     description: "Returns the change in the wallet's balance if the transactions were signed and \
         broadcast. They may be unsigned or have no inputs.",
-    result: "{\"balance_change\": n} (object)",
     run: simulaterawtransaction,
 };
 
-fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
+fn simulaterawtransaction(call: &Call<'_>) -> RpcResult<SimulateRawTransaction> {
     let texts = call.args.required_texts("rawtxs")?;
     let transactions: Vec<Transaction> =
         texts.into_iter().map(decode_unfunded).collect::<Result<_, _>>()?;
@@ -40,7 +38,7 @@ fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
     let change = wallet.with_synced(|open| {
         balance_change(&transactions, &spent, |hash| open.wallet.watches(coin_type, hash))
     })?;
-    Ok(json!({ "balance_change": signed_amount(change) }))
+    Ok(SimulateRawTransaction { balance_change: SignedAmount::from_satoshis(change) })
 }
 
 /// The coins that a transaction spends, from the chain and the mempool.

@@ -18,35 +18,38 @@ use super::addresses::{parse_addresses, unique_addresses};
 use super::balances::MIN_CONFIRMATIONS;
 use super::options::within;
 use crate::error::RpcError;
-use crate::schema::method::{Call, Kind, Method, RpcResult, optional};
+use crate::results::UnspentEntry;
+use crate::schema::method::{Call, DefaultValue, JsonText, Kind, Method, RpcResult, optional};
 
 /// Upper bound on a coin's JSON size, excluding the address fields.
 const COIN_BYTES: usize = 200;
 /// The default of `maxconf`, as in Bitcoin Core.
 const DEFAULT_MAX_CONFIRMATIONS: i64 = 9_999_999;
 
-pub(crate) const LISTUNSPENT: Method = Method {
+pub(crate) const LISTUNSPENT: Method<JsonText<Vec<UnspentEntry>>> = Method {
     name: "listunspent",
     params: &[
         MIN_CONFIRMATIONS,
         optional(
             "maxconf",
             Kind::Integer,
-            "Only include coins with at most this many confirmations (default: 9999999)",
-        ),
+            "Only include coins with at most this many confirmations",
+        )
+        .with_default(DefaultValue::Integer(DEFAULT_MAX_CONFIRMATIONS)),
         optional("addresses", Kind::List, "Only include coins of these addresses"),
         optional(
             "include_unsafe",
             Kind::Boolean,
             "Include unconfirmed outputs of transactions from others, of fee bumps and of the \
-             transactions that they replaced (default: true)",
-        ),
+             transactions that they replaced",
+        )
+        .with_default(DefaultValue::Boolean(true)),
         optional("query_options", Kind::Object, "Further filters").with_options(&[&[
             optional("minimumAmount", Kind::Amount, "The minimum value of each coin")
-                .with_default("0"),
+                .with_default(DefaultValue::Amount(Amount::ZERO)),
             optional("maximumAmount", Kind::Amount, "The maximum value of each coin"),
             optional("maximumCount", Kind::Integer, "The maximum number of coins, or 0 for all")
-                .with_default("0"),
+                .with_default(DefaultValue::Integer(0)),
             optional(
                 "minimumSumAmount",
                 Kind::Amount,
@@ -57,18 +60,10 @@ pub(crate) const LISTUNSPENT: Method = Method {
                 Kind::Boolean,
                 "Include immature coinbase outputs",
             )
-            .with_default("false"),
+            .with_default(DefaultValue::Boolean(false)),
         ]]),
     ],
-    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent. An \
-        output in the mempool has the count, size and fees (in satoshis) of its transaction and \
-        that transaction's unconfirmed ancestors. Quarry: `origin` is the height of the highest \
-        block whose loss could erase the output; it is absent on regtest.",
-    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \
-        \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"ancestorcount\"?: n, \
-        \"ancestorsize\"?: n, \"ancestorfees\"?: n, \"spendable\": true, \"solvable\": true|false, \
-        \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false, \
-        \"origin\"?: n}, ...] (array)",
+    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent.",
     run: listunspent,
 };
 
@@ -87,24 +82,23 @@ struct Query {
 
 impl Query {
     fn of(call: &Call<'_>) -> Result<Self, RpcError> {
-        let min_confirmations: i64 = call.args.integer("minconf")?.unwrap_or(1);
-        let max_confirmations: i64 =
-            call.args.integer("maxconf")?.unwrap_or(DEFAULT_MAX_CONFIRMATIONS);
+        let min_confirmations: i64 = call.args.integer_or_default("minconf")?;
+        let max_confirmations: i64 = call.args.integer_or_default("maxconf")?;
         let addresses = match call.args.list("addresses") {
             None | Some([]) => None,
             Some(list) => Some(unique_addresses(call, parse_addresses(call, list)?)?),
         };
         let options = call.args.options("query_options")?;
-        let count: usize = options.integer("maximumCount")?.unwrap_or(0);
+        let count: usize = options.integer_or_default("maximumCount")?;
         Ok(Self {
             confirmations: within(min_confirmations, max_confirmations),
             addresses,
-            include_unsafe: call.args.boolean("include_unsafe").unwrap_or(true),
-            min_amount: options.amount("minimumAmount")?.unwrap_or(Amount::ZERO),
+            include_unsafe: call.args.boolean_or_default("include_unsafe")?,
+            min_amount: options.amount_or_default("minimumAmount")?,
             max_amount: options.amount("maximumAmount")?.unwrap_or(Amount::MAX),
             max_count: if count == 0 { usize::MAX } else { count },
             target_sum: options.amount("minimumSumAmount")?.unwrap_or(Amount::MAX),
-            include_immature: options.boolean("include_immature_coinbase").unwrap_or(false),
+            include_immature: options.boolean_or_default("include_immature_coinbase")?,
         })
     }
 
@@ -225,7 +219,7 @@ impl<'a> AddressFields<'a> {
     }
 }
 
-fn listunspent(call: &Call<'_>) -> RpcResult {
+fn listunspent(call: &Call<'_>) -> RpcResult<JsonText<Vec<UnspentEntry>>> {
     let query = Query::of(call)?;
     let wallet = call.wallet()?;
     let listing =
@@ -240,7 +234,8 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
         .zip(&listing.labels)
         .map(|(display, label)| AddressFields::new(display, label.as_deref()).text())
         .collect();
-    call.raw_result(render_coins(&call.context.mempool, &listing.coins, &address_fields)?)
+    let text = render_coins(&call.context.mempool, &listing.coins, &address_fields)?;
+    Ok(JsonText::from_text(text))
 }
 
 /// Serializes the coins as a JSON array. `address_fields` has the serialized fields of each

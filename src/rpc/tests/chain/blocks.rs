@@ -4,7 +4,6 @@ use quarry_core::primitives::Encode;
 use serde_json::{Value, json};
 
 use crate::tests::Node;
-use crate::tests::schema::assert_as_described;
 
 /// ```text
 /// 0 - 1 - 2 - 3
@@ -155,7 +154,6 @@ fn getblock_summarizes_the_coinbase_at_every_verbosity() {
     let script = hex::encode(block.transactions[0].inputs[0].script_sig.as_bytes());
     for verbosity in 1..=3 {
         let result = node.call("getblock", json!([block.hash(), verbosity]));
-        assert_as_described("getblock", &result);
         assert_eq!(
             result["coinbase_tx"],
             json!({ "version": 2, "locktime": 0, "sequence": 7, "coinbase": script })

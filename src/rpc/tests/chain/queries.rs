@@ -8,14 +8,6 @@ use quarry_core::primitives::{Block, COIN, Encode, Transaction};
 use serde_json::{Value, json};
 
 use crate::tests::Node;
-use crate::tests::schema::assert_as_described;
-
-/// Calls a method and checks the result against its schema.
-fn call(node: &Node, method: &str, params: Value) -> Value {
-    let response = node.call(method, params);
-    assert_as_described(method, &response);
-    response
-}
 
 fn hex_of(tx: &Transaction) -> String {
     hex::encode(tx.to_bytes())
@@ -37,8 +29,8 @@ fn with_transactions() -> (Node, Block) {
 #[test]
 fn getblockstats_reports_fees_sizes_and_utxo_changes() {
     let (node, block) = with_transactions();
-    let all = call(&node, "getblockstats", json!([4]));
-    assert_eq!(all, call(&node, "getblockstats", json!([block.hash()])));
+    let all = node.call("getblockstats", json!([4]));
+    assert_eq!(all, node.call("getblockstats", json!([block.hash()])));
     let size: usize = block.transactions[1..].iter().map(Encode::encoded_len).sum();
     for (name, value) in [
         ("height", json!(4)),
@@ -64,10 +56,10 @@ fn getblockstats_reports_fees_sizes_and_utxo_changes() {
     }
     let rates = all["feerate_percentiles"].as_array().expect("array");
     assert_eq!((&rates[0], &rates[4]), (&all["minfeerate"], &all["maxfeerate"]));
-    let chosen = call(&node, "getblockstats", json!([4, ["txs", "height"]]));
+    let chosen = node.call("getblockstats", json!([4, ["txs", "height"]]));
     assert_eq!(chosen, json!({ "txs": 3, "height": 4 }));
 
-    let genesis = call(&node, "getblockstats", json!([0]));
+    let genesis = node.call("getblockstats", json!([0]));
     assert_eq!(
         (&genesis["utxo_increase"], &genesis["utxo_increase_actual"], &genesis["avgfee"]),
         (&json!(1), &json!(0), &json!(0))
@@ -86,23 +78,23 @@ fn getblockstats_reports_fees_sizes_and_utxo_changes() {
 #[test]
 fn getchaintxstats_counts_transactions_in_a_window() {
     let (node, block) = with_transactions();
-    let stats = call(&node, "getchaintxstats", json!([]));
+    let stats = node.call("getchaintxstats", json!([]));
     assert_eq!(
         (&stats["txcount"], &stats["window_block_count"], &stats["window_tx_count"]),
         (&json!(7), &json!(3), &json!(5))
     );
     assert_eq!(stats["window_final_block_hash"], json!(block.hash()));
-    let none = call(&node, "getchaintxstats", json!([0, block.hash()]));
+    let none = node.call("getchaintxstats", json!([0, block.hash()]));
     assert_eq!(none.get("txrate"), None);
     for params in [json!([4]), json!([-1])] {
         assert_eq!(node.code("getchaintxstats", params), -8);
     }
     assert_eq!(node.code("getchaintxstats", json!([1, "00".repeat(32)])), -5);
-    assert!(call(&node, "getdifficulty", json!([])).is_number());
-    let deployments = call(&node, "getdeploymentinfo", json!([]));
+    assert!(node.call("getdifficulty", json!([])).is_number());
+    let deployments = node.call("getdeploymentinfo", json!([]));
     assert_eq!(deployments["deployments"]["csv"]["active"], json!(true));
-    assert_eq!(call(&node, "verifychain", json!([4, 0])), json!(true));
-    let third = call(&node, "getblock", json!([block.hash(), 3]));
+    assert_eq!(node.call("verifychain", json!([4, 0])), json!(true));
+    let third = node.call("getblock", json!([block.hash(), 3]));
     assert_eq!(third["tx"][1]["vin"][0]["prevout"]["value"].to_string(), "50.00000000");
 }
 
@@ -110,7 +102,7 @@ fn getchaintxstats_counts_transactions_in_a_window() {
 fn utxo_queries_work_with_and_without_the_mempool() {
     let (node, block) = with_transactions();
     let paid = &block.transactions[1];
-    let coin = call(&node, "gettxout", json!([paid.txid(), 0]));
+    let coin = node.call("gettxout", json!([paid.txid(), 0]));
     assert_eq!(
         (&coin["confirmations"], coin["value"].to_string()),
         (&json!(1), "1.00000000".to_owned())
@@ -122,20 +114,20 @@ fn utxo_queries_work_with_and_without_the_mempool() {
         &[(1, COIN - 1_000)],
     );
     node.call("sendrawtransaction", json!([hex_of(&spender)]));
-    assert_eq!(call(&node, "gettxout", json!([paid.txid(), 0])), Value::Null);
-    assert_eq!(call(&node, "gettxout", json!([paid.txid(), 0, false])), coin);
-    let unconfirmed = call(&node, "gettxout", json!([spender.txid(), 0]));
+    assert_eq!(node.call("gettxout", json!([paid.txid(), 0])), Value::Null);
+    assert_eq!(node.call("gettxout", json!([paid.txid(), 0, false])), coin);
+    let unconfirmed = node.call("gettxout", json!([spender.txid(), 0]));
     assert_eq!(unconfirmed["confirmations"], json!(0));
-    assert_eq!(call(&node, "gettxout", json!([spender.txid(), 0, false])), Value::Null);
-    assert_eq!(call(&node, "gettxout", json!([spender.txid(), 9])), Value::Null);
+    assert_eq!(node.call("gettxout", json!([spender.txid(), 0, false])), Value::Null);
+    assert_eq!(node.call("gettxout", json!([spender.txid(), 9])), Value::Null);
 
-    let set = call(&node, "gettxoutsetinfo", json!([]));
+    let set = node.call("gettxoutsetinfo", json!([]));
     assert_eq!((&set["txouts"], &set["transactions"]), (&json!(6), &json!(4)));
     assert_eq!(set["bogosize"], json!(6 * 75));
     assert_eq!(set["total_amount"].to_string(), "199.99994000");
-    let bare = call(&node, "gettxoutsetinfo", json!(["none"]));
+    let bare = node.call("gettxoutsetinfo", json!(["none"]));
     assert_eq!((bare.get("hash_serialized_3"), &bare["txouts"]), (None, &json!(6)));
-    let unordered = call(&node, "gettxoutsetinfo", json!(["muhash"]));
+    let unordered = node.call("gettxoutsetinfo", json!(["muhash"]));
     assert_eq!(
         (unordered.get("hash_serialized_3"), &unordered["bogosize"]),
         (None, &set["bogosize"])
@@ -152,9 +144,9 @@ fn merkle_proofs_are_created_and_verified() {
     let (node, block) = with_transactions();
     let txids: Vec<Value> = block.transactions.iter().map(|tx| json!(tx.txid())).collect();
     for wanted in [&txids[..], &txids[1..2], &txids[..1]] {
-        let proof = call(&node, "gettxoutproof", json!([wanted]));
-        assert_eq!(call(&node, "verifytxoutproof", json!([proof])), json!(wanted));
-        assert_eq!(call(&node, "gettxoutproof", json!([wanted, block.hash()])), proof);
+        let proof = node.call("gettxoutproof", json!([wanted]));
+        assert_eq!(node.call("verifytxoutproof", json!([proof])), json!(wanted));
+        assert_eq!(node.call("gettxoutproof", json!([wanted, block.hash()])), proof);
         // Overstate the transaction count, which could let an inner Merkle node pass as a txid.
         let mut bytes = hex::decode(proof.as_str().expect("string")).expect("hex");
         bytes[80] += 1;
@@ -188,12 +180,12 @@ fn merkle_proofs_are_created_and_verified() {
 #[test]
 fn wait_methods_return_on_new_block_or_timeout() {
     let node = Node::new();
-    let over = call(&node, "waitfornewblock", json!([50]));
+    let over = node.call("waitfornewblock", json!([50]));
     assert_eq!(over["height"], json!(0));
     std::thread::scope(|scope| {
         let waits = [
-            scope.spawn(|| call(&node, "waitfornewblock", json!([0, over["hash"]]))),
-            scope.spawn(|| call(&node, "waitforblockheight", json!({ "height": 1 }))),
+            scope.spawn(|| node.call("waitfornewblock", json!([0, over["hash"]]))),
+            scope.spawn(|| node.call("waitforblockheight", json!({ "height": 1 }))),
         ];
         std::thread::sleep(Duration::from_millis(50));
         let block = node.chain.extend(1).remove(0);
@@ -201,11 +193,11 @@ fn wait_methods_return_on_new_block_or_timeout() {
             let reported = wait.join().expect("request completes");
             assert_eq!(reported, json!({ "hash": block.hash(), "height": 1 }));
         }
-        let at_once = call(&node, "waitforblock", json!([block.hash(), 0]));
+        let at_once = node.call("waitforblock", json!([block.hash(), 0]));
         assert_eq!(at_once["height"], json!(1));
     });
     assert_eq!(node.code("waitfornewblock", json!([-1])), -1);
-    assert_eq!(call(&node, "waitforblock", json!(["00".repeat(32), 20]))["height"], json!(1));
+    assert_eq!(node.call("waitforblock", json!(["00".repeat(32), 20]))["height"], json!(1));
 }
 
 #[test]
@@ -215,22 +207,20 @@ fn raw_transactions_are_created_decoded_and_combined() {
     let to = Address::new(key_hash(5), node.chain.reader().spec().address_version).to_string();
     let input = |block: &Block| json!({ "txid": coinbase_coin(block).txid, "vout": 0 });
     let inputs = json!([input(&blocks[0]), input(&blocks[1])]);
-    let made = call(&node, "createrawtransaction", json!([inputs, { &to: "99.9999" }, 0]));
-    let read = call(&node, "decoderawtransaction", json!([made]));
+    let made = node.call("createrawtransaction", json!([inputs, { &to: "99.9999" }, 0]));
+    let read = node.call("decoderawtransaction", json!([made]));
     assert_eq!(read["vout"][0]["value"].to_string(), "99.99990000");
     assert_eq!(read["vout"][0]["scriptPubKey"]["address"], json!(to));
     assert_eq!(
         (&read["vin"][0]["sequence"], &read["version"]),
         (&json!(0xffff_fffd_u32), &json!(2))
     );
-    let listed = call(&node, "createrawtransaction", json!([inputs, [{ &to: 99.9999 }]]));
+    let listed = node.call("createrawtransaction", json!([inputs, [{ &to: 99.9999 }]]));
     assert_eq!(listed, made);
-    let locked = call(
-        &node,
-        "createrawtransaction",
+    let locked = node.call("createrawtransaction",
         json!({ "inputs": inputs, "outputs": [], "locktime": 7, "replaceable": false, "version": 1 }),
     );
-    let locked = call(&node, "decoderawtransaction", json!([locked]));
+    let locked = node.call("decoderawtransaction", json!([locked]));
     assert_eq!(
         (&locked["vin"][0]["sequence"], &locked["locktime"], &locked["version"]),
         (&json!(0xffff_fffe_u32), &json!(7), &json!(1))
@@ -245,16 +235,16 @@ fn raw_transactions_are_created_decoded_and_combined() {
         quarry_core::keys::sign_input(&mut tx, index, &key(1));
         hex_of(&tx)
     };
-    let combined = call(&node, "combinerawtransaction", json!([[signed(0), made, signed(1)]]));
+    let combined = node.call("combinerawtransaction", json!([[signed(0), made, signed(1)]]));
     let txid = node.call("sendrawtransaction", json!([combined]));
-    assert_eq!(txid, call(&node, "decoderawtransaction", json!([combined]))["txid"]);
+    assert_eq!(txid, node.call("decoderawtransaction", json!([combined]))["txid"]);
 
     let script = read["vout"][0]["scriptPubKey"]["hex"].clone();
-    let rendered = call(&node, "decodescript", json!([script]));
+    let rendered = node.call("decodescript", json!([script]));
     assert_eq!((&rendered["address"], &rendered["type"]), (&json!(to), &json!("pubkeyhash")));
-    assert_eq!(call(&node, "decodescript", json!([""]))["type"], json!("nonstandard"));
-    assert_eq!(call(&node, "validateaddress", json!([to]))["scriptPubKey"], script);
-    assert_eq!(call(&node, "validateaddress", json!(["bc1q"]))["isvalid"], json!(false));
+    assert_eq!(node.call("decodescript", json!([""]))["type"], json!("nonstandard"));
+    assert_eq!(node.call("validateaddress", json!([to]))["scriptPubKey"], script);
+    assert_eq!(node.call("validateaddress", json!(["bc1q"]))["isvalid"], json!(false));
 
     for (method, params, code) in [
         ("createrawtransaction", json!([[{ "vout": 0 }], {}]), -3),
@@ -287,13 +277,13 @@ fn raw_transactions_are_created_decoded_and_combined() {
 #[test]
 fn node_info_and_unsupported_methods_are_reported() {
     let node = Node::new();
-    assert_eq!(call(&node, "getindexinfo", json!([]))["txindex"]["synced"], json!(true));
-    assert_eq!(call(&node, "getindexinfo", json!(["no index"])), json!({}));
-    let info = call(&node, "getrpcinfo", json!([]));
+    assert_eq!(node.call("getindexinfo", json!([]))["txindex"]["synced"], json!(true));
+    assert_eq!(node.call("getindexinfo", json!(["no index"])), json!({}));
+    let info = node.call("getrpcinfo", json!([]));
     assert_eq!(info["active_commands"][0]["method"], json!("getrpcinfo"));
-    call(&node, "getmemoryinfo", json!([]));
+    node.call("getmemoryinfo", json!([]));
     assert_eq!(node.code("getmemoryinfo", json!(["mallocinfo"])), -8);
-    assert_eq!(call(&node, "getnetworkinfo", json!([]))["networkactive"], json!(false));
+    assert_eq!(node.call("getnetworkinfo", json!([]))["networkactive"], json!(false));
     assert_eq!(node.call("setmocktime", json!([2_000_000_000])), Value::Null);
     assert_eq!(node.code("setmocktime", json!([-1])), -8);
     let rejected = node.request("pruneblockchain", json!([1]));

@@ -31,7 +31,7 @@ fn wallet_name_with_a_slash_works_in_every_management_method() {
         assert_eq!(info["walletname"], name);
     }
     let client = Client::find(node.dir.path()).expect("a running node");
-    let address = client.for_wallet(name).call("getnewaddress", json!([]));
+    let address = client.for_wallet(name).call_by_name("getnewaddress", json!([]));
     let address = address.expect("the wallet is loaded");
 
     let restarted = WalletService::new(node.dir.path());

@@ -3,14 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::tests::Node;
-use crate::tests::schema::assert_as_described;
 
 impl Node {
-    /// Calls a wallet method that must succeed, and checks the result against its schema.
+    /// Calls a wallet method that must succeed.
     pub(crate) fn wallet_call(&self, wallet: &str, method: &str, params: Value) -> Value {
         let mut response = self.request_at(&format!("/wallet/{wallet}"), method, params);
         assert_eq!(response.get("error"), None, "{wallet} {method}");
-        assert_as_described(method, &response["result"]);
         response["result"].take()
     }
 
