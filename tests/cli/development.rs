@@ -244,6 +244,17 @@ fn faucet_pays_and_reorg_takes_the_payment_back() {
 }
 
 #[test]
+fn json_output_keeps_the_eight_decimals_of_one_satoshi() {
+    let datadir = Regtest::new();
+    datadir.detach(&["--ephemeral"]);
+    let own = datadir.run(&["rpc", "getnewaddress"]).ok();
+    let paid = datadir.json(&["faucet", &own, "0.00000001"]);
+    assert_eq!(paid["amount"].to_string(), "0.00000001");
+    let history = datadir.json(&["wallet", "history"]);
+    assert_eq!(history["payments"][0]["amount"].to_string(), "0.00000001");
+}
+
+#[test]
 fn commands_say_when_they_load_the_default_wallet_beside_a_fixtures_wallet() {
     let datadir = Regtest::new();
     datadir.detach(&["--ephemeral"]);

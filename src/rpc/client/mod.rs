@@ -4,6 +4,7 @@
 pub(crate) mod cli_params;
 pub(crate) mod node_file;
 
+use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -13,7 +14,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quarry_core::util::input::truncate;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
 use ureq::http::StatusCode;
 use zeroize::Zeroizing;
 
@@ -36,6 +38,10 @@ const BUFFER_BYTES: usize = 16 << 10;
 const MAX_QUOTED_CHARS: usize = 200;
 /// The timeout of a call that may take any time.
 const NO_TIMEOUT: Option<Duration> = None;
+
+/// The members of a JSON-RPC response object. A result is read from its text, because reading it
+/// from a [`Value`] would turn the amount `0.00000001` into `1e-8`.
+type Reply = HashMap<String, Box<RawValue>>;
 
 /// Why an RPC call failed.
 #[derive(Debug, thiserror::Error)]
@@ -225,7 +231,7 @@ impl Client {
     /// # Errors
     /// [`ClientError`]; [`ClientError::InvalidResponse`] if the result does not match `T`.
     pub fn get<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, ClientError> {
-        self.parse(request, &self.send(request.method, &request.params, NO_TIMEOUT)?)
+        self.send(request.method, &request.params, NO_TIMEOUT)
     }
 
     /// Like [`get`](Self::get), but fails with [`ClientError::Timeout`] after `timeout`.
@@ -234,7 +240,7 @@ impl Client {
         request: &Request<T>,
         timeout: Duration,
     ) -> Result<T, ClientError> {
-        self.parse(request, &self.send(request.method, &request.params, Some(timeout))?)
+        self.send(request.method, &request.params, Some(timeout))
     }
 
     /// Like [`get`](Self::get), for several requests in one batch.
@@ -243,13 +249,13 @@ impl Client {
         requests: &[Request<T>],
     ) -> Result<Vec<T>, ClientError> {
         let batch = requests.iter().map(|request| envelope(request.method, &request.params));
-        let replies: Vec<_> = self.exchange(&batch.collect(), NO_TIMEOUT)?;
+        let replies: Vec<Reply> = self.exchange(&batch.collect(), NO_TIMEOUT)?;
         if replies.len() != requests.len() {
             let reason = format!("{} replies to {} requests", replies.len(), requests.len());
             return Err(self.bad_response(reason));
         }
-        let read = |(request, reply)| self.parse(request, &self.result_of(reply)?);
-        requests.iter().zip(replies).map(read).collect()
+        let pairs = requests.iter().zip(replies);
+        pairs.map(|(request, reply)| self.read(request.method, self.result_of(&reply)?)).collect()
     }
 
     /// Reads the result of `request` from the JSON that [`Request::as_json`] has fetched.
@@ -258,12 +264,7 @@ impl Client {
         request: &Request<T>,
         result: &Value,
     ) -> Result<T, ClientError> {
-        T::deserialize(result).map_err(|error| {
-            self.bad_response(format!(
-                "{}: {error}; if the node runs another release of Quarry, restart it with this one",
-                request.method
-            ))
-        })
+        T::deserialize(result).map_err(|error| self.unexpected_result(request.method, &error))
     }
 
     /// Calls a method that the user has named, with an array or object of parameters. There is no
@@ -275,14 +276,20 @@ impl Client {
         self.send(method, &params, NO_TIMEOUT)
     }
 
-    /// Makes one call, and returns its result.
-    fn send(
+    /// Makes one call, and reads its result.
+    fn send<T: DeserializeOwned>(
         &self,
         method: &str,
         params: &Value,
         timeout: Option<Duration>,
-    ) -> Result<Value, ClientError> {
-        self.result_of(self.exchange(&envelope(method, params), timeout)?)
+    ) -> Result<T, ClientError> {
+        let reply = self.exchange(&envelope(method, params), timeout)?;
+        self.read(method, self.result_of(&reply)?)
+    }
+
+    /// Deserializes the JSON text of a result of `method`.
+    fn read<T: DeserializeOwned>(&self, method: &str, result: &str) -> Result<T, ClientError> {
+        serde_json::from_str(result).map_err(|error| self.unexpected_result(method, &error))
     }
 
     /// Posts a request or a batch, and deserializes the response body. Any HTTP status but 401 is
@@ -322,13 +329,13 @@ impl Client {
         })
     }
 
-    /// Extracts the result or the error from a JSON-RPC response object.
-    fn result_of(&self, mut reply: Map<String, Value>) -> Result<Value, ClientError> {
-        match reply.remove("error") {
-            None | Some(Value::Null) => reply
-                .remove("result")
+    /// Returns the JSON text of a reply's result, or the reply's error.
+    fn result_of<'a>(&self, reply: &'a Reply) -> Result<&'a str, ClientError> {
+        let member = |name: &str| reply.get(name).map(|value| value.get());
+        match member("error") {
+            None | Some("null") => member("result")
                 .ok_or_else(|| self.bad_response("response has neither result nor error".into())),
-            Some(error) => Err(ClientError::Rpc(rpc_error(&error))),
+            Some(error) => Err(ClientError::Rpc(rpc_error(error))),
         }
     }
 
@@ -350,6 +357,12 @@ impl Client {
             Some(file) => ClientError::Stale { file, address },
             None => ClientError::Unreachable(address),
         }
+    }
+
+    fn unexpected_result(&self, method: &str, error: &serde_json::Error) -> ClientError {
+        self.bad_response(format!(
+            "{method}: {error}; if the node runs another release of Quarry, restart it with this one"
+        ))
     }
 
     fn bad_response(&self, reason: String) -> ClientError {
@@ -402,14 +415,15 @@ fn agent() -> ureq::Agent {
 
 /// Reads a JSON-RPC `error` object. A malformed object still yields an error: the code defaults to
 /// -1, and the message to the object's JSON text.
-fn rpc_error(error: &Value) -> RpcError {
+fn rpc_error(text: &str) -> RpcError {
+    let error: Value = serde_json::from_str(text).unwrap_or_default();
     let code = error["code"]
         .as_i64()
         .and_then(|code| i32::try_from(code).ok())
         .unwrap_or(code::MISC_ERROR);
     match error["message"].as_str() {
         Some(message) => RpcError::new(code, message),
-        None => RpcError::new(code, error.to_string()),
+        None => RpcError::new(code, text),
     }
 }
 

@@ -49,7 +49,7 @@ pub enum GetRawMempoolResult {
     Sequenced(SequencedTxids),
 }
 
-/// The ancestors or descendants of a transaction, without the transaction itself.
+/// The related mempool transactions, without the transaction itself.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum MempoolRelativesResult {

@@ -22,7 +22,7 @@ pub struct SnapshotEntry {
     pub mocktime: Option<u64>,
 }
 
-/// The snapshot that was saved or restored.
+/// The snapshot, and any warnings.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotReport {
     /// The snapshot.

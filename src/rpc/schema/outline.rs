@@ -85,6 +85,9 @@ fn type_name(schema: &Value) -> String {
         return values.iter().join(" or ");
     }
     let name_of = |json_type: &Value| match (json_type.as_str(), element(schema)) {
+        (Some("array"), Some(element)) if !alternatives(element).is_empty() => {
+            "array, each one of".to_owned()
+        }
         (Some("array"), Some(element)) => format!("array of {}", type_name(element)),
         (Some("integer" | "number"), _) => "numeric".to_owned(),
         (Some(name), _) => name.to_owned(),
