@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from client import Client
-from keys import STRANGER_SCRIPT, sha256d
+from keys import EXTERNAL_SCRIPT, sha256d
 from waiting import Failure
 
 MOCK_TIME = 1_700_000_000
@@ -63,7 +63,7 @@ def build(
     parent: Block,
     transactions: Sequence[str] = (),
     *,
-    script: str = STRANGER_SCRIPT,
+    script: str = EXTERNAL_SCRIPT,
     reward: int | None = None,
     branch: int = 0,
     has_work: bool = True,

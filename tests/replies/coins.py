@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import blocks
 from client import Client
-from keys import ADDRESS, KEY, SCRIPT, STRANGER_SCRIPT
+from keys import ADDRESS, EXTERNAL_SCRIPT, KEY, SCRIPT
 
 MATURITY = 100
 
@@ -37,7 +37,7 @@ def fund(node: Client, *addresses: str) -> list[Coin]:
     """Mines a mature reward for each address. Returns 20 more rewards, which `KEY` can spend."""
     scripts = [script_of(node, address) for address in addresses]
     rewards = blocks.extend(node, [SCRIPT] * 20)
-    blocks.extend(node, scripts + [STRANGER_SCRIPT] * MATURITY)
+    blocks.extend(node, scripts + [EXTERNAL_SCRIPT] * MATURITY)
     return [Coin(block.coinbase_txid, 0, 50) for block in rewards]
 
 

@@ -59,9 +59,9 @@ TPRV = tprv(bytes([1] * 32))
 OTHER_TPRV = tprv(bytes([2] * 32))
 
 # Addresses whose keys nobody has.
-STRANGERS = [base58check(b"\x6f" + bytes([number] * 20)) for number in range(1, 5)]
-STRANGER = STRANGERS[0]
-STRANGER_SCRIPT = p2pkh(bytes([1] * 20))
+EXTERNAL_ADDRESSES = [base58check(b"\x6f" + bytes([number] * 20)) for number in range(1, 5)]
+EXTERNAL = EXTERNAL_ADDRESSES[0]
+EXTERNAL_SCRIPT = p2pkh(bytes([1] * 20))
 
 UNKNOWN_HASH = "ab" * 32
 # Text that needs each kind of JSON escape, and that has characters which need none.

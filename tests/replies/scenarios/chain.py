@@ -5,7 +5,15 @@ import coins
 from blocks import Block
 from client import Client
 from coins import Coin, Spend
-from keys import ADDRESS, PUBKEY, SCRIPT, STRANGER, STRANGERS, TPRV, UNKNOWN_HASH
+from keys import (
+    ADDRESS,
+    EXTERNAL,
+    EXTERNAL_ADDRESSES,
+    PUBKEY,
+    SCRIPT,
+    TPRV,
+    UNKNOWN_HASH,
+)
 from session import Session
 
 TIP_QUERIES = """getbestblockhash getblockcount getblockchaininfo getchaintips getdifficulty
@@ -20,10 +28,10 @@ def run(session: Session) -> None:
 
     funds = coins.fund(node)
     derived = node.peek("deriveaddresses", coins.with_checksum(node, RANGED), [3, 3])[0]
-    parent = coins.send(node, funds[0], 0.0003, {STRANGER: 1.5, derived: 0.00000001})
+    parent = coins.send(node, funds[0], 0.0003, {EXTERNAL: 1.5, derived: 0.00000001})
     child = coins.send(node, parent.change, 0.00001)
     coins.send(node, funds[1], 0)
-    coins.send(node, funds[2], 0.002, {address: 2 for address in STRANGERS})
+    coins.send(node, funds[2], 0.002, {address: 2 for address in EXTERNAL_ADDRESSES})
     block = blocks.confirm(node)
     blocks.confirm(node)
     pending = coins.send(node, child.change, payments={derived: 3})
@@ -86,7 +94,7 @@ def outputs(node: Client, reward: Coin, confirmed: Spend, pending: Spend) -> Non
         node.each("getrawtransaction", [txid], [txid, True], [txid, False], [txid, 2], [txid, 3])
     node.attempt("getrawtransaction", txid=pending.txid, verbose=1)
     node.attempt("getrawtransaction", pending.txid, 1, node.peek("getbestblockhash"))
-    node.each("getaddressbalance", [ADDRESS], [STRANGER], [STRANGERS[3]], ["x"])
+    node.each("getaddressbalance", [ADDRESS], [EXTERNAL], [EXTERNAL_ADDRESSES[3]], ["x"])
 
 
 def proofs(node: Client, block: Block, parent: Spend, child: Spend) -> None:
@@ -112,7 +120,7 @@ def scans(node: Client, block: Block) -> None:
         [f"pkh({PUBKEY})", f"raw({SCRIPT})"],
         [RANGED],
         [{"desc": RANGED, "range": 2}],
-        [{"desc": RANGED, "range": [3, 4]}, f"addr({STRANGERS[2]})"],
+        [{"desc": RANGED, "range": [3, 4]}, f"addr({EXTERNAL_ADDRESSES[2]})"],
         ["x"],
         [1],
     ]

@@ -3,7 +3,7 @@
 from blocks import MOCK_TIME
 from client import Client
 from coins import with_checksum
-from keys import ADDRESS, KEY, ODD_TEXT, PUBKEY, SCRIPT, STRANGER, TPRV
+from keys import ADDRESS, EXTERNAL, KEY, ODD_TEXT, PUBKEY, SCRIPT, TPRV
 from session import Session
 
 
@@ -58,7 +58,7 @@ def messages(node: Client) -> None:
     node.each(
         "verifymessage",
         [ADDRESS, signature, ODD_TEXT],
-        [STRANGER, signature, ODD_TEXT],
+        [EXTERNAL, signature, ODD_TEXT],
         [ADDRESS, "AAAA", ""],
         [ADDRESS, "!", ""],
         ["x", signature, ""],

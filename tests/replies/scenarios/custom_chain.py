@@ -5,7 +5,7 @@ import re
 import blocks
 import coins
 from client import Client
-from keys import STRANGER
+from keys import EXTERNAL
 from node import Node
 from session import Session, restore_wallet
 from waiting import wait_for
@@ -25,7 +25,7 @@ def run(session: Session) -> None:
         private,
         "--hash-rate=0",
         "--threads=1",
-        f"--mining-address={STRANGER}",
+        f"--mining-address={EXTERNAL}",
         "--link=*,latency=1ms",
     )
     host.ask("getnodeinfo getlinks")
@@ -39,7 +39,7 @@ def run(session: Session) -> None:
     wait_for("the guest to sync", lambda: blocks.tip(guest) == blocks.tip(host))
     guest.call("getminingstatus")
     guest.attempt("sethashrate", 1)
-    guest.attempt("generatetoaddress", 1, STRANGER)
+    guest.attempt("generatetoaddress", 1, EXTERNAL)
     guest.call("setnetworkactive", False)
     wait_for("the guest to disconnect", lambda: guest.peek("getconnectioncount") == 0)
     guest.attempt("getblocktemplate")
@@ -60,7 +60,7 @@ def regtest_only(node: Client) -> None:
         ["setfeeestimate", 1],
         ["setautomine", True],
         ["setblocktime", 1],
-        ["faucet", STRANGER],
+        ["faucet", EXTERNAL],
         ["reorg", 1],
     )
 
@@ -69,5 +69,5 @@ def reorg_risks(node: Client) -> None:
     node.call("loadwallet", "alice")
     blocks.extend(node, [coins.script_of(node, node.call("getnewaddress"))] * 3)
     node.call("listunspent")
-    node.each("sendfrom", ["*", STRANGER, 1, None, "one"], ["*", STRANGER, 1, None, "one"])
+    node.each("sendfrom", ["*", EXTERNAL, 1, None, "one"], ["*", EXTERNAL, 1, None, "one"])
     node.call("listunspent", 0)

@@ -6,10 +6,10 @@ import blocks
 import coins
 from client import Client
 from coins import Coin
-from keys import PUBKEY, STRANGER, STRANGERS, UNKNOWN_HASH
+from keys import EXTERNAL, EXTERNAL_ADDRESSES, PUBKEY, UNKNOWN_HASH
 from session import Session
 
-OUTPUTS = {STRANGERS[0]: 1.5, STRANGERS[1]: 2}
+OUTPUTS = {EXTERNAL_ADDRESSES[0]: 1.5, EXTERNAL_ADDRESSES[1]: 2}
 # Each method gets all of these, and rejects the options that it does not have.
 OPTIONS: list[dict[str, Any]] = [
     {},
@@ -30,23 +30,23 @@ OPTIONS: list[dict[str, Any]] = [
     {"add_inputs": True},
     {"include_unsafe": True},
     {"include_unsafe": False},
-    {"change_address": STRANGERS[2]},
-    {"changeAddress": STRANGERS[2], "changePosition": 1},
+    {"change_address": EXTERNAL_ADDRESSES[2]},
+    {"changeAddress": EXTERNAL_ADDRESSES[2], "changePosition": 1},
     {"change_address": "x"},
-    {"change_address": STRANGERS[2], "changeAddress": STRANGERS[3]},
-    {"change_address": STRANGERS[2], "change_type": "legacy"},
+    {"change_address": EXTERNAL_ADDRESSES[2], "changeAddress": EXTERNAL_ADDRESSES[3]},
+    {"change_address": EXTERNAL_ADDRESSES[2], "change_type": "legacy"},
     {"change_type": "legacy"},
     {"change_type": "bech32"},
     {"change_position": 0},
     {"change_position": -1},
     {"change_position": 3},
-    {"subtract_fee_from_outputs": [0, STRANGERS[1]], "fee_rate": 3},
+    {"subtract_fee_from_outputs": [0, EXTERNAL_ADDRESSES[1]], "fee_rate": 3},
     {"subtractFeeFromOutputs": [1], "fee_rate": 3},
     {"subtract_fee_from_outputs": [0, 0]},
     {"subtract_fee_from_outputs": [2]},
     {"subtract_fee_from_outputs": [-1]},
     {"subtract_fee_from_outputs": [True]},
-    {"subtract_fee_from_outputs": [STRANGERS[3]]},
+    {"subtract_fee_from_outputs": [EXTERNAL_ADDRESSES[3]]},
     {"max_tx_weight": 400_000},
     {"max_tx_weight": 300},
     {"max_tx_weight": 1},
@@ -85,13 +85,13 @@ def run(session: Session) -> None:
     # The wallet gets a tiny coin, unconfirmed change and an unsafe coin, so that defaults matter.
     coins.send(node, funds[0], payments={node.call("getnewaddress"): 0.000001})
     blocks.confirm(node)
-    node.call("sendtoaddress", STRANGER, 45)
+    node.call("sendtoaddress", EXTERNAL, 45)
     coins.send(node, funds[1], payments={node.call("getnewaddress"): 3.5})
     node.call("setfeeestimate", 4)
 
     for options in OPTIONS:
         fund_each_way(node, [], OUTPUTS, options)
-    for outputs in [{STRANGER: 57}, {STRANGER: 1000}, {STRANGER: 0}, {}]:
+    for outputs in [{EXTERNAL: 57}, {EXTERNAL: 1000}, {EXTERNAL: 0}, {}]:
         fund_each_way(node, [], outputs, {})
         fund_each_way(node, [], outputs, {"include_unsafe": True})
     preselected(node, funds[2])
@@ -105,7 +105,7 @@ def fund_each_way(node: Client, inputs: list[Any], outputs: Any, options: dict[s
         ["fundrawtransaction", raw, options],
         ["walletcreatefundedpsbt", inputs, outputs, None, options],
         ["send", outputs, None, None, None, unsent],
-        ["sendall", [STRANGERS[3], outputs], None, None, None, unsent],
+        ["sendall", [EXTERNAL_ADDRESSES[3], outputs], None, None, None, unsent],
     ]:
         node.attempt(*call)
         if node.peek("listlockunspent"):
@@ -117,7 +117,7 @@ def preselected(node: Client, foreign: Coin) -> None:
     largest = max(node.peek("listunspent"), key=lambda coin: coin["amount"])
     outpoint = {"txid": largest["txid"], "vout": largest["vout"]}
     for inputs in [[outpoint], [outpoint | {"sequence": 5}], [Coin(UNKNOWN_HASH, 0, 1).outpoint()]]:
-        for outputs in [OUTPUTS, {STRANGER: 50}, {STRANGER: 52}]:
+        for outputs in [OUTPUTS, {EXTERNAL: 50}, {EXTERNAL: 52}]:
             fund_each_way(node, inputs, outputs, {})
     for options in [
         {"add_inputs": True},
@@ -125,7 +125,7 @@ def preselected(node: Client, foreign: Coin) -> None:
         {"minconf": 0},
         {"send_max": False},
     ]:
-        fund_each_way(node, [outpoint], {STRANGER: 52}, options)
+        fund_each_way(node, [outpoint], {EXTERNAL: 52}, options)
 
     weighted = foreign.outpoint() | {"weight": 600}
     for options in [
@@ -148,12 +148,12 @@ def positional(node: Client) -> None:
         "walletcreatefundedpsbt",
         [],
         [None, OUTPUTS],
-        [[], [{STRANGER: 1}], 9, {}, False],
+        [[], [{EXTERNAL: 1}], 9, {}, False],
         [[], OUTPUTS, 0, None, True, 1, 2],
         [[], OUTPUTS, 0, None, None, 2, 0],
         [[], OUTPUTS, 0, None, None, None, 1],
     )
-    for method, recipients in [("send", [OUTPUTS]), ("sendall", STRANGERS[:3])]:
+    for method, recipients in [("send", [OUTPUTS]), ("sendall", EXTERNAL_ADDRESSES[:3])]:
         node.each(
             method,
             [recipients, 6, "conservative", None, {"psbt": True}],
@@ -164,4 +164,4 @@ def positional(node: Client) -> None:
             [[]],
         )
     node.each("send", [OUTPUTS, None, None, None, {"psbt": True}, 1])
-    node.each("sendall", [[STRANGER, STRANGER]], [[STRANGER], None, None, 20_000_000])
+    node.each("sendall", [[EXTERNAL, EXTERNAL]], [[EXTERNAL], None, None, 20_000_000])

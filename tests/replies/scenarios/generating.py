@@ -4,7 +4,15 @@ import blocks
 import coins
 from client import Client
 from coins import Coin
-from keys import ADDRESS, FAUCET_KEY, PUBKEY, STRANGER, STRANGERS, TPRV, UNKNOWN_HASH
+from keys import (
+    ADDRESS,
+    EXTERNAL,
+    EXTERNAL_ADDRESSES,
+    FAUCET_KEY,
+    PUBKEY,
+    TPRV,
+    UNKNOWN_HASH,
+)
 from session import Session
 
 
@@ -23,7 +31,7 @@ def run(session: Session) -> None:
 
 def generate(session: Session, node: Client, coin: Coin, other_coin: Coin) -> None:
     for method, payout in [
-        ("generatetoaddress", STRANGER),
+        ("generatetoaddress", EXTERNAL),
         ("generatetodescriptor", f"pkh({PUBKEY})"),
     ]:
         node.each(
@@ -42,17 +50,17 @@ def generate(session: Session, node: Client, coin: Coin, other_coin: Coin) -> No
 
     pending = coins.send(node, coin)
     raw = coins.spend(node, other_coin)
-    unsubmitted = node.call("generateblock", STRANGER, [pending.txid, raw.hex], False)
+    unsubmitted = node.call("generateblock", EXTERNAL, [pending.txid, raw.hex], False)
     header = unsubmitted["hex"][:160]
     session.placeholders.add(blocks.txid_of(header), "<unsubmitted block>")
     node.each(
         "generateblock",
-        [STRANGER, []],
-        [f"addr({STRANGER})", [pending.txid, raw.hex], True],
-        [STRANGER, [raw.hex]],
-        [STRANGER, [UNKNOWN_HASH]],
-        [STRANGER, ["00"]],
-        [STRANGER, [1]],
+        [EXTERNAL, []],
+        [f"addr({EXTERNAL})", [pending.txid, raw.hex], True],
+        [EXTERNAL, [raw.hex]],
+        [EXTERNAL, [UNKNOWN_HASH]],
+        [EXTERNAL, ["00"]],
+        [EXTERNAL, [1]],
         ["x", []],
     )
     node.ask("getblockcount getrawmempool")
@@ -61,12 +69,12 @@ def generate(session: Session, node: Client, coin: Coin, other_coin: Coin) -> No
 def faucet(node: Client) -> None:
     node.each(
         "faucet",
-        [STRANGER],
-        [STRANGER, None],
-        [STRANGERS, "0.00000001"],
+        [EXTERNAL],
+        [EXTERNAL, None],
+        [EXTERNAL_ADDRESSES, "0.00000001"],
         [ADDRESS, 2.5],
-        [STRANGER, 0],
-        [STRANGER, 20_000],
+        [EXTERNAL, 0],
+        [EXTERNAL, 20_000],
         [[]],
         [[1]],
         [1],
@@ -82,8 +90,8 @@ def reorgs(session: Session, node: Client, coin: Coin, height: int) -> None:
         node.ask("getrawmempool getbalances listpayments")
 
     def confirmed_payment() -> str:
-        txid = node.call("sendtoaddress", STRANGER, 1)
-        node.call("generatetoaddress", 1, STRANGER)
+        txid = node.call("sendtoaddress", EXTERNAL, 1)
+        node.call("generatetoaddress", 1, EXTERNAL)
         return str(txid)
 
     reorg(2)
@@ -94,7 +102,7 @@ def reorgs(session: Session, node: Client, coin: Coin, height: int) -> None:
 
     parent = coins.send(node, coin)
     coins.send(node, parent.change)
-    node.call("generatetoaddress", 1, STRANGER)
+    node.call("generatetoaddress", 1, EXTERNAL)
     reorg(1, None, [parent.txid])
     reorg(2, [parent.txid], [], [])
 
@@ -107,5 +115,5 @@ def reorgs(session: Session, node: Client, coin: Coin, height: int) -> None:
 
     # The node lacks the key of this coin, so it replaces the faucet's payment instead.
     payment = coins.send(node, Coin(node.call("faucet", ADDRESS)["txid"], 0, 1))
-    node.call("generatetoaddress", 1, STRANGER)
+    node.call("generatetoaddress", 1, EXTERNAL)
     reorg(2, double_spend=[payment.txid])

@@ -5,7 +5,7 @@ import coins
 from blocks import Block
 from client import Client
 from coins import Coin
-from keys import ODD_TEXT, STRANGER, STRANGERS, UNKNOWN_HASH
+from keys import EXTERNAL, EXTERNAL_ADDRESSES, ODD_TEXT, UNKNOWN_HASH
 from session import Session
 
 LABEL = "shop"
@@ -18,7 +18,7 @@ def run(session: Session) -> None:
     alice.call("listpaymentchanges", wait=0)
     addresses = [alice.call("getnewaddress", label) for label in ["", LABEL, ODD_TEXT, ""]]
     alice.call("getnewaddress", "unused")
-    alice.call("setlabel", STRANGERS[1], "landlord")
+    alice.call("setlabel", EXTERNAL_ADDRESSES[1], "landlord")
     funds = coins.fund(node, *addresses, *addresses)
     start = blocks.extend(node, [coins.script_of(node, addresses[1])])[0]
     cursor = alice.call("listpaymentchanges", "now")["cursor"]
@@ -67,12 +67,12 @@ def describe(*wallets: Client) -> None:
 
 def payments(alice: Client, bob: Client, address: str, coin: Coin) -> None:
     coins.send(alice, coin, payments={address: 1.25})
-    alice.call("sendtoaddress", STRANGERS[1], 2, ODD_TEXT, "Mr Landlord", fee_rate=2, id="rent")
+    alice.call("sendtoaddress", EXTERNAL_ADDRESSES[1], 2, ODD_TEXT, "Mr Landlord", fee_rate=2, id="rent")
     blocks.sync_wallets(alice)
     alice.call("sendtoaddress", address, 3, replaceable=False)
     blocks.sync_wallets(alice)
     alice.call(
-        "sendmany", "", {bob.call("getnewaddress", "from alice"): 4, address: 5, STRANGER: 6}
+        "sendmany", "", {bob.call("getnewaddress", "from alice"): 4, address: 5, EXTERNAL: 6}
     )
     blocks.sync_wallets(alice)
 
@@ -85,8 +85,8 @@ def unconfirmed(alice: Client, bob: Client, address: str, funds: list[Coin]) -> 
         original = alice.call("bumpfee", original)["txid"]
     blocks.sync_wallets(alice)
 
-    alice.call("send", {STRANGER: 8}, locktime=400, replaceable=False, minconf=1)
-    abandoned = alice.call("send", {STRANGER: 9}, locktime=400, minconf=1)["txid"]
+    alice.call("send", {EXTERNAL: 8}, locktime=400, replaceable=False, minconf=1)
+    abandoned = alice.call("send", {EXTERNAL: 9}, locktime=400, minconf=1)["txid"]
     alice.each("abandontransaction", [abandoned], [abandoned], [original], [UNKNOWN_HASH])
 
     # The sender replaces a payment with one that does not pay the wallet.
@@ -102,7 +102,7 @@ def unconfirmed(alice: Client, bob: Client, address: str, funds: list[Coin]) -> 
     ]
     total = alice.peek("listunspent")[0]["amount"] + 4
     joint = alice.call(
-        "createrawtransaction", inputs, {STRANGER: round(total - 1.0001, 8), address: 1}
+        "createrawtransaction", inputs, {EXTERNAL: round(total - 1.0001, 8), address: 1}
     )
     for wallet in [alice, bob]:
         joint = wallet.call("signrawtransactionwithwallet", joint)["hex"]
@@ -114,12 +114,12 @@ def conflicts(wallet: Client, address: str, coin: Coin) -> Block:
     """Replaces a block that has a reward and two payments of the wallet. Returns that block."""
     base = blocks.tip(wallet)
     incoming = coins.spend(wallet, coin, payments={address: 1})
-    outgoing = wallet.call("send", {STRANGER: 1}, add_to_wallet=False)["hex"]
+    outgoing = wallet.call("send", {EXTERNAL: 1}, add_to_wallet=False)["hex"]
     outpoints = [
         {"txid": spent["txid"], "vout": spent["vout"]}
         for spent in wallet.peek("decoderawtransaction", outgoing)["vin"]
     ]
-    rival = wallet.call("send", {STRANGERS[2]: 1}, inputs=outpoints, add_to_wallet=False)["hex"]
+    rival = wallet.call("send", {EXTERNAL_ADDRESSES[2]: 1}, inputs=outpoints, add_to_wallet=False)["hex"]
     stale = blocks.build(base, [incoming.hex, outgoing], script=coins.script_of(wallet, address))
     blocks.submit(wallet, stale)
     blocks.sync_wallets(wallet)
@@ -171,7 +171,7 @@ def coin_options(wallet: Client, addresses: list[str]) -> None:
         ["x"],
         ["*", 0, False, True],
     )
-    for address in [addresses[1], STRANGER, "x"]:
+    for address in [addresses[1], EXTERNAL, "x"]:
         wallet.each("getwalletbalance", [address])
         wallet.each("getaddressbalance", [address])
         wallet.each(
@@ -197,7 +197,7 @@ def coin_options(wallet: Client, addresses: list[str]) -> None:
         {"include_immature_coinbase": True},
         {"maximumCount": -1},
         {"minimumAmount": -1},
-        {"addresses": [STRANGER, STRANGER]},
+        {"addresses": [EXTERNAL, EXTERNAL]},
         {"addresses": [1]},
     )
 
@@ -209,7 +209,7 @@ def payment_options(wallet: Client) -> None:
 
 def changes(wallet: Client, cursor: str) -> None:
     """Runs before any payment fails, because the order of failures depends on timing."""
-    wallet.call("sendtoaddress", STRANGER, 0.5)
+    wallet.call("sendtoaddress", EXTERNAL, 0.5)
     latest = wallet.call("listpaymentchanges", cursor)["cursor"]
     wallet.each(
         "listpaymentchanges", [], [latest, 1, 0], [cursor, 6], ["x"], [None, 0], [None, 1, 601]

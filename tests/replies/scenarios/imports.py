@@ -4,7 +4,16 @@ import blocks
 import coins
 from client import Client
 from coins import with_checksum
-from keys import ADDRESS, KEY, OTHER_KEY, OTHER_TPRV, PUBKEY, STRANGER, STRANGERS, TPRV
+from keys import (
+    ADDRESS,
+    EXTERNAL,
+    EXTERNAL_ADDRESSES,
+    KEY,
+    OTHER_KEY,
+    OTHER_TPRV,
+    PUBKEY,
+    TPRV,
+)
 from session import Session
 
 
@@ -35,7 +44,7 @@ def watch_only(wallet: Client, coin: coins.Coin) -> None:
     public = wallet.peek("getdescriptorinfo", f"pkh({TPRV})")["descriptor"]
     tpub = public[len("pkh(") : public.index(")")]
     ranged = f"pkh([deadbeef/44h]{tpub}/5/*)"
-    single = f"addr({STRANGERS[2]})"
+    single = f"addr({EXTERNAL_ADDRESSES[2]})"
     requests = [
         request(wallet, f"pkh({tpub}/<0;1>/*)", active=True, range=20),
         request(wallet, ranged, timestamp=5, range=[2, 9], next_index=4),
@@ -61,30 +70,30 @@ def watch_only(wallet: Client, coin: coins.Coin) -> None:
     wallet.each("importdescriptors", [requests], [[]])
     wallet.each(
         "importaddress",
-        [STRANGERS[1]],
-        [STRANGERS[3], "seen", False, False],
-        [STRANGER, "", True, True],
+        [EXTERNAL_ADDRESSES[1]],
+        [EXTERNAL_ADDRESSES[3], "seen", False, False],
+        [EXTERNAL, "", True, True],
         ["x"],
     )
     wallet.each("importpubkey", [PUBKEY], [PUBKEY, "key", False], ["00"], ["x"])
     wallet.attempt("importprivkey", KEY)
 
     derived = wallet.call("getnewaddress")
-    payment = coins.send(wallet, coin, payments={derived: 1, STRANGERS[1]: 2, STRANGERS[2]: 3})
+    payment = coins.send(wallet, coin, payments={derived: 1, EXTERNAL_ADDRESSES[1]: 2, EXTERNAL_ADDRESSES[2]: 3})
     wallet.each("bumpfee", [payment.txid])
     wallet.each("psbtbumpfee", [payment.txid])
     blocks.confirm(wallet)
     describe(wallet)
-    for address in [derived, ADDRESS, STRANGERS[1], STRANGERS[2]]:
+    for address in [derived, ADDRESS, EXTERNAL_ADDRESSES[1], EXTERNAL_ADDRESSES[2]]:
         wallet.call("getaddressinfo", address)
     wallet.attempt("gettransaction", payment.txid, True, True)
-    psbt = wallet.call("walletcreatefundedpsbt", [], {STRANGER: 1})["psbt"]
+    psbt = wallet.call("walletcreatefundedpsbt", [], {EXTERNAL: 1})["psbt"]
     wallet.batch(
         ["walletprocesspsbt", psbt],
-        ["send", {STRANGER: 1}],
-        ["sendall", [STRANGER]],
-        ["sendtoaddress", STRANGER, 1],
-        ["sendfrom", "*", STRANGER, 1],
+        ["send", {EXTERNAL: 1}],
+        ["sendall", [EXTERNAL]],
+        ["sendtoaddress", EXTERNAL, 1],
+        ["sendfrom", "*", EXTERNAL, 1],
         ["dumpprivkey", derived],
         ["signmessage", derived, ""],
     )
@@ -92,12 +101,12 @@ def watch_only(wallet: Client, coin: coins.Coin) -> None:
 
 def private_imports(wallet: Client) -> None:
     wallet.each("importprivkey", [OTHER_KEY], [KEY, "imported", False], [KEY, "*"], ["x"])
-    wallet.attempt("importaddress", STRANGER)
+    wallet.attempt("importaddress", EXTERNAL)
     requests = [
         request(wallet, f"pkh({OTHER_TPRV}/0/*)", active=True, range=5),
         request(wallet, f"pkh({OTHER_TPRV}/1/*)", active=True, internal=True, range=5),
         request(wallet, f"pkh({TPRV}/1h/*h)", range=2),
-        request(wallet, f"addr({STRANGER})"),
+        request(wallet, f"addr({EXTERNAL})"),
     ]
     wallet.call("importdescriptors", requests)
     for address in [wallet.call("getnewaddress"), wallet.call("getrawchangeaddress"), ADDRESS]:

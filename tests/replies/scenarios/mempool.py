@@ -6,7 +6,7 @@ import blocks
 import coins
 from client import Client
 from coins import Coin
-from keys import STRANGER, UNKNOWN_HASH
+from keys import EXTERNAL, UNKNOWN_HASH
 from session import Session
 
 
@@ -29,7 +29,7 @@ def describe(node: Client) -> None:
 def entries(node: Client, funds: list[Coin]) -> None:
     confirmed = coins.send(node, funds[0])
     blocks.confirm(node)
-    parent = coins.send(node, funds[1], 0, {STRANGER: 1})
+    parent = coins.send(node, funds[1], 0, {EXTERNAL: 1})
     child = coins.send(node, parent.change, 0.001)
     grandchild = coins.send(node, child.change, 0.00000123)
     node.each(

@@ -7,7 +7,7 @@ import coins
 from blocks import with_length
 from client import Client
 from coins import Coin
-from keys import ADDRESS, KEY, PUBKEY, STRANGER, STRANGER_SCRIPT, TPRV, UNKNOWN_HASH
+from keys import ADDRESS, EXTERNAL, EXTERNAL_SCRIPT, KEY, PUBKEY, TPRV, UNKNOWN_HASH
 from session import Session
 
 ORIGIN_DESCRIPTOR = f"pkh([deadbeef/1h/2]{PUBKEY})"
@@ -33,7 +33,7 @@ def inspect(node: Client, psbt: str) -> None:
 def states(node: Client, coin: Coin, version: int) -> None:
     """Takes a PSBT with one input of the wallet and one of `KEY` from creation to extraction."""
     inputs = [coin.outpoint(), {"txid": node.peek("listunspent")[0]["txid"], "vout": 0}]
-    outputs = {ADDRESS: 60, node.call("getrawchangeaddress"): 38.999, STRANGER: 1}
+    outputs = {ADDRESS: 60, node.call("getrawchangeaddress"): 38.999, EXTERNAL: 1}
     created = node.call("createpsbt", inputs, outputs, 7, psbt_version=version)
     updated = node.call("utxoupdatepsbt", created)
     described = node.call(
@@ -48,7 +48,7 @@ def states(node: Client, coin: Coin, version: int) -> None:
         "createpsbt", [Coin(UNKNOWN_HASH, 0, 1).outpoint()], {}, psbt_version=version
     )
     empty = node.call("createpsbt", [], [], psbt_version=version)
-    overspent = node.call("createpsbt", [coin.outpoint()], {STRANGER: 51}, psbt_version=version)
+    overspent = node.call("createpsbt", [coin.outpoint()], {EXTERNAL: 51}, psbt_version=version)
     overspent = node.call("utxoupdatepsbt", overspent)
 
     for psbt in [
@@ -78,7 +78,7 @@ def states(node: Client, coin: Coin, version: int) -> None:
 
 
 def conversions(node: Client, coin: Coin) -> None:
-    unsigned = node.peek("createrawtransaction", [coin.outpoint()], {STRANGER: 1})
+    unsigned = node.peek("createrawtransaction", [coin.outpoint()], {EXTERNAL: 1})
     signed = coins.spend(node, coin).hex
     node.each(
         "converttopsbt",
@@ -97,8 +97,8 @@ def conversions(node: Client, coin: Coin) -> None:
 def joins(node: Client, coin: Coin) -> None:
     # With one input and one output in total, the random shuffle has only one result.
     with_input = node.call("createpsbt", [coin.outpoint()], [], 9)
-    with_output = node.call("createpsbt", [], {STRANGER: 1}, 5)
-    version_2 = node.call("createpsbt", [], {STRANGER: 1}, psbt_version=2)
+    with_output = node.call("createpsbt", [], {EXTERNAL: 1}, 5)
+    version_2 = node.call("createpsbt", [], {EXTERNAL: 1}, psbt_version=2)
     for parts in [
         [with_input, with_output],
         [with_input] * 2,
@@ -117,7 +117,7 @@ def rare_fields() -> list[str]:
 
     required = {0x02: number(2), 0x04: b"\x01", 0x05: b"\x01", 0xFB: number(2)}
     outpoint = {0x0E: bytes.fromhex(UNKNOWN_HASH), 0x0F: number(1)}
-    output = {0x03: struct.pack("<q", 1000), 0x04: bytes.fromhex(STRANGER_SCRIPT)}
+    output = {0x03: struct.pack("<q", 1000), 0x04: bytes.fromhex(EXTERNAL_SCRIPT)}
     return [
         encode(required, outpoint, output),
         encode(required | {0x06: b"\x05"}, outpoint | {0x11: number(600_000_000)}, output),

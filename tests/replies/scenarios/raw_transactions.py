@@ -5,13 +5,13 @@ from client import Client
 from coins import Coin
 from keys import (
     ADDRESS,
+    EXTERNAL,
+    EXTERNAL_ADDRESSES,
+    EXTERNAL_SCRIPT,
     KEY,
     OTHER_KEY,
     PUBKEY,
     SCRIPT,
-    STRANGER,
-    STRANGER_SCRIPT,
-    STRANGERS,
     UNKNOWN_HASH,
 )
 from session import Session
@@ -28,13 +28,13 @@ def run(session: Session) -> None:
 
 
 def create(node: Client, coin: Coin) -> None:
-    inputs, outputs = [coin.outpoint()], {STRANGERS[1]: 1, STRANGER: "0.00000001"}
+    inputs, outputs = [coin.outpoint()], {EXTERNAL_ADDRESSES[1]: 1, EXTERNAL: "0.00000001"}
     for method in ["createrawtransaction", "createpsbt"]:
         node.each(
             method,
             [inputs, outputs],
             [[], []],
-            [inputs, [{STRANGER: 1}, {ADDRESS: 2}], 5],
+            [inputs, [{EXTERNAL: 1}, {ADDRESS: 2}], 5],
             [inputs, outputs, None, None, None],
             [inputs, outputs, 0, False],
             [inputs, outputs, 5, False, 1],
@@ -48,16 +48,16 @@ def create(node: Client, coin: Coin) -> None:
             [[{"txid": coin.txid}], outputs],
             [inputs, {"data": "00"}],
             [inputs, {"x": 1}],
-            [inputs, {STRANGER: -1}],
-            [inputs, [{STRANGER: 1}, {STRANGER: 1}]],
+            [inputs, {EXTERNAL: -1}],
+            [inputs, [{EXTERNAL: 1}, {EXTERNAL: 1}]],
         )
 
 
 def decode(node: Client, coin: Coin) -> None:
     signed = coins.spend(node, coin).hex
-    unfunded = node.peek("createrawtransaction", [], {STRANGER: 1})
+    unfunded = node.peek("createrawtransaction", [], {EXTERNAL: 1})
     too_large = unfunded.replace("00e1f50500000000", "ffffffffffffffff")
-    nonstandard = unfunded.replace(f"19{STRANGER_SCRIPT}", "026a00")
+    nonstandard = unfunded.replace(f"19{EXTERNAL_SCRIPT}", "026a00")
     negative_version = "ffffffff" + signed[8:]
     coinbase = node.peek("getrawtransaction", coin.txid)
     for text in [signed, unfunded, too_large, nonstandard, negative_version, coinbase, "00", "x"]:
@@ -70,7 +70,7 @@ def decode(node: Client, coin: Coin) -> None:
 def sign(node: Client, coin: Coin) -> None:
     wallet_coin = node.peek("listunspent")[0]
     inputs = [coin.outpoint(), {"txid": wallet_coin["txid"], "vout": 0}]
-    unsigned = node.call("createrawtransaction", inputs, {STRANGER: 99})
+    unsigned = node.call("createrawtransaction", inputs, {EXTERNAL: 99})
     by_key = node.call("signrawtransactionwithkey", unsigned, [KEY])["hex"]
     by_wallet = node.call("signrawtransactionwithwallet", unsigned)["hex"]
     node.call("signrawtransactionwithwallet", by_key)
@@ -82,7 +82,7 @@ def sign(node: Client, coin: Coin) -> None:
     )
 
     unknown = Coin(UNKNOWN_HASH, 1, 2)
-    offline = node.call("createrawtransaction", [unknown.outpoint()], {STRANGER: 1})
+    offline = node.call("createrawtransaction", [unknown.outpoint()], {EXTERNAL: 1})
     for arguments in [
         [],
         [[unknown.prevtx()]],
@@ -101,7 +101,7 @@ def sign(node: Client, coin: Coin) -> None:
 
 def simulate(node: Client, coin: Coin, address: str) -> None:
     incoming = coins.spend(node, coin, payments={address: 1.5})
-    outgoing = node.call("send", {STRANGER: 2}, add_to_wallet=False)["hex"]
+    outgoing = node.call("send", {EXTERNAL: 2}, add_to_wallet=False)["hex"]
     missing = coins.spend(node, Coin(UNKNOWN_HASH, 0, 1)).hex
     for transactions in [
         [],

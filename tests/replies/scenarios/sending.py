@@ -6,7 +6,7 @@ import blocks
 import coins
 from client import Client
 from coins import Coin
-from keys import ODD_TEXT, STRANGER, STRANGERS, UNKNOWN_HASH
+from keys import EXTERNAL, EXTERNAL_ADDRESSES, ODD_TEXT, UNKNOWN_HASH
 from session import Session
 
 SHARED_OPTIONS: list[dict[str, Any]] = [
@@ -28,15 +28,15 @@ def run(session: Session) -> None:
     node = session.start(wallets=["alice"])
     addresses = [node.call("getnewaddress") for _ in range(6)]
     funds = coins.fund(node, *addresses)
-    node.call("sendtoaddress", STRANGER, 1, conf_target=3, verbose=True)
+    node.call("sendtoaddress", EXTERNAL, 1, conf_target=3, verbose=True)
     node.call("setfeeestimate", 4)
     from_one_address(node, addresses[5])
     simple_payments(node)
     bumps(node, funds[0])
     merges(node, funds[1])
-    node.call("send", {STRANGER: 1})
-    node.call("send", [{STRANGER: 1}], None, None, 2, {"add_to_wallet": True, "psbt": False})
-    node.each("sendall", [[STRANGER, {STRANGERS[1]: 1}]], [[STRANGER]])
+    node.call("send", {EXTERNAL: 1})
+    node.call("send", [{EXTERNAL: 1}], None, None, 2, {"add_to_wallet": True, "psbt": False})
+    node.each("sendall", [[EXTERNAL, {EXTERNAL_ADDRESSES[1]: 1}]], [[EXTERNAL]])
     node.call("listtransactions", "*", 1000)
     node.ask("listtransactions listpayments")
 
@@ -50,49 +50,49 @@ def pay(node: Client, method: str, *params: object, **named: object) -> None:
 
 
 def simple_payments(node: Client) -> None:
-    amounts = {STRANGERS[1]: 0.25, STRANGERS[0]: "0.5"}
+    amounts = {EXTERNAL_ADDRESSES[1]: 0.25, EXTERNAL_ADDRESSES[0]: "0.5"}
     for options in SHARED_OPTIONS:
-        pay(node, "sendtoaddress", STRANGER, 0.1, **options)
+        pay(node, "sendtoaddress", EXTERNAL, 0.1, **options)
         pay(node, "sendmany", "", amounts, **options)
     blocks.confirm(node)
 
-    pay(node, "sendtoaddress", STRANGER, 1, "rent", "landlord", True, True, None, "unset", False, 2)
-    pay(node, "sendtoaddress", STRANGER, 1, None, "landlord", False, fee_rate=2)
-    pay(node, "sendtoaddress", STRANGER, 1, avoid_reuse=True)
+    pay(node, "sendtoaddress", EXTERNAL, 1, "rent", "landlord", True, True, None, "unset", False, 2)
+    pay(node, "sendtoaddress", EXTERNAL, 1, None, "landlord", False, fee_rate=2)
+    pay(node, "sendtoaddress", EXTERNAL, 1, avoid_reuse=True)
     node.each(
         "sendtoaddress",
-        [STRANGER, 0],
-        [STRANGER, -1],
-        [STRANGER, 9999],
-        [STRANGER, "0.000000001"],
+        [EXTERNAL, 0],
+        [EXTERNAL, -1],
+        [EXTERNAL, 9999],
+        [EXTERNAL, "0.000000001"],
         ["x", 1],
     )
-    pay(node, "sendmany", None, amounts, 1, "split", [STRANGER, 0], fee_rate=3)
+    pay(node, "sendmany", None, amounts, 1, "split", [EXTERNAL, 0], fee_rate=3)
     node.each("sendmany", [], ["x", amounts], ["", {}], ["", amounts, 1000], ["", amounts, 1.5])
     for verbose in [False, False, True]:
-        pay(node, "sendtoaddress", STRANGER, 2, id="one", verbose=verbose)
+        pay(node, "sendtoaddress", EXTERNAL, 2, id="one", verbose=verbose)
         pay(node, "sendmany", amounts=amounts, id="many", verbose=verbose)
-    pay(node, "sendtoaddress", STRANGER, 3, id="one")
+    pay(node, "sendtoaddress", EXTERNAL, 3, id="one")
     blocks.confirm(node)
 
 
 def from_one_address(node: Client, address: str) -> None:
     node.each(
         "sendfrom",
-        [address, STRANGER, 1],
-        [address, STRANGER, 1],
-        ["*", STRANGER, "2", 1.5],
-        ["*", STRANGER, 3, None, "from"],
-        ["*", STRANGER, 3, None, "from"],
-        ["*", STRANGER, 4, None, "from"],
-        [address, STRANGER, 60],
-        [STRANGER, STRANGER, 1],
-        ["*", STRANGER, 0],
-        ["x", STRANGER, 1],
+        [address, EXTERNAL, 1],
+        [address, EXTERNAL, 1],
+        ["*", EXTERNAL, "2", 1.5],
+        ["*", EXTERNAL, 3, None, "from"],
+        ["*", EXTERNAL, 3, None, "from"],
+        ["*", EXTERNAL, 4, None, "from"],
+        [address, EXTERNAL, 60],
+        [EXTERNAL, EXTERNAL, 1],
+        ["*", EXTERNAL, 0],
+        ["x", EXTERNAL, 1],
     )
     # A payment whose lock time has not passed is waiting.
-    waiting = node.call("send", {STRANGERS[2]: 5}, locktime=400)["txid"]
-    node.each("sendfrom", ["*", STRANGERS[2], 5], ["*", STRANGERS[2], 5, None, "again"])
+    waiting = node.call("send", {EXTERNAL_ADDRESSES[2]: 5}, locktime=400)["txid"]
+    node.each("sendfrom", ["*", EXTERNAL_ADDRESSES[2], 5], ["*", EXTERNAL_ADDRESSES[2], 5, None, "again"])
     node.call("abandontransaction", waiting)
     blocks.confirm(node)
 
@@ -107,8 +107,8 @@ def bumps(node: Client, coin: Coin) -> None:
         {"confTarget": 2, "conf_target": 2},
         {"replaceable": False},
         {"replaceable": True},
-        {"outputs": {STRANGERS[1]: 0.5}},
-        {"outputs": [{STRANGERS[1]: 0.5}], "original_change_index": 0},
+        {"outputs": {EXTERNAL_ADDRESSES[1]: 0.5}},
+        {"outputs": [{EXTERNAL_ADDRESSES[1]: 0.5}], "original_change_index": 0},
         {"outputs": []},
         {"original_change_index": 0},
         {"original_change_index": 9},
@@ -117,12 +117,12 @@ def bumps(node: Client, coin: Coin) -> None:
         {"psbt_version": 1},
     ]
     for option in options:
-        txid = node.call("sendtoaddress", STRANGER, 1, "bumped", fee_rate=1)
+        txid = node.call("sendtoaddress", EXTERNAL, 1, "bumped", fee_rate=1)
         node.attempt("psbtbumpfee", txid, option)
         pay(node, "bumpfee", txid, option)
         blocks.confirm(node)
 
-    replaced = node.call("sendtoaddress", STRANGER, 1, id="bumped")
+    replaced = node.call("sendtoaddress", EXTERNAL, 1, id="bumped")
     node.call("psbtbumpfee", replaced)
     replacement = node.call("bumpfee", replaced)["txid"]
     node.call("listpayments", id="bumped")

@@ -3,7 +3,7 @@
 import blocks
 import coins
 from blocks import MOCK_TIME
-from keys import STRANGER
+from keys import EXTERNAL
 from session import Session
 
 
@@ -11,14 +11,14 @@ def run(session: Session) -> None:
     node = session.start(wallets=["alice"])
     node.call("listsnapshots")
     coins.fund(node, node.call("getnewaddress"))
-    node.call("sendtoaddress", STRANGER, 1, id="before")
+    node.call("sendtoaddress", EXTERNAL, 1, id="before")
     node.each("savesnapshot", ["a"], ["a"], ["no/slash"])
     node.call("setmocktime", 0)
     node.call("savesnapshot", "b")
     node.call("listsnapshots")
 
     node.call("setmocktime", MOCK_TIME + 100)
-    node.call("sendtoaddress", STRANGER, 2, id="after")
+    node.call("sendtoaddress", EXTERNAL, 2, id="after")
     blocks.confirm(node)
     node.each("restoresnapshot", ["missing"], ["no/slash"])
     for options in [[], [False, False], [True, True]]:

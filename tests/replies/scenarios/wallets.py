@@ -4,7 +4,7 @@ from pathlib import Path
 
 import coins
 from client import Client
-from keys import ADDRESS, KEY, ODD_TEXT, STRANGER
+from keys import ADDRESS, EXTERNAL, KEY, ODD_TEXT
 from session import Session
 
 
@@ -30,9 +30,9 @@ def addresses(wallet: Client) -> None:
     wallet.each("getnewaddress", ["*"], ["", "bech32"], [None, None], ["shop"], ["shop"], ["a\nb"])
     wallet.attempt("getrawchangeaddress", "bech32")
     wallet.each(
-        "setlabel", [labelled_change, "shop"], [STRANGER, "friend"], [plain, "*"], ["x", ""]
+        "setlabel", [labelled_change, "shop"], [EXTERNAL, "friend"], [plain, "*"], ["x", ""]
     )
-    for address in [plain, labelled, change, labelled_change, STRANGER, ADDRESS, "x"]:
+    for address in [plain, labelled, change, labelled_change, EXTERNAL, ADDRESS, "x"]:
         wallet.attempt("getaddressinfo", address)
         wallet.attempt("dumpprivkey", address)
         wallet.attempt("signmessage", address, ODD_TEXT)
@@ -95,9 +95,9 @@ def backups(wallet: Client, directory: Path) -> None:
 def encryption(wallet: Client) -> None:
     address = wallet.call("getnewaddress")
     coins.fund(wallet, address)
-    psbt = wallet.call("walletcreatefundedpsbt", [], {STRANGER: 1})["psbt"]
-    raw = wallet.call("send", {STRANGER: 1}, add_to_wallet=False)["hex"]
-    pending = wallet.call("sendtoaddress", STRANGER, 1)
+    psbt = wallet.call("walletcreatefundedpsbt", [], {EXTERNAL: 1})["psbt"]
+    raw = wallet.call("send", {EXTERNAL: 1}, add_to_wallet=False)["hex"]
+    pending = wallet.call("sendtoaddress", EXTERNAL, 1)
 
     def use_keys() -> None:
         wallet.ask("getwalletinfo getnewaddress listdescriptors gethdkeys")
@@ -113,10 +113,10 @@ def encryption(wallet: Client) -> None:
             ["signrawtransactionwithwallet", raw],
             ["bumpfeebychild", pending, 5],
             ["bumpfee", pending],
-            ["sendtoaddress", STRANGER, 1],
-            ["sendfrom", "*", STRANGER, 2],
-            ["send", {STRANGER: 1}],
-            ["sendall", [STRANGER]],
+            ["sendtoaddress", EXTERNAL, 1],
+            ["sendfrom", "*", EXTERNAL, 2],
+            ["send", {EXTERNAL: 1}],
+            ["sendall", [EXTERNAL]],
         )
 
     wallet.batch(["walletlock"], ["walletpassphrase", "a", 1], ["walletpassphrasechange", "a", "b"])
