@@ -247,6 +247,7 @@ fn faucet_pays_and_reorg_takes_the_payment_back() {
 fn json_output_keeps_the_eight_decimals_of_one_satoshi() {
     let datadir = Regtest::new();
     datadir.detach(&["--ephemeral"]);
+    datadir.run(&["rpc", "createwallet", ""]).ok();
     let own = datadir.run(&["rpc", "getnewaddress"]).ok();
     let paid = datadir.json(&["faucet", &own, "0.00000001"]);
     assert_eq!(paid["amount"].to_string(), "0.00000001");
