@@ -46,9 +46,9 @@ fn outputs_of(
         return Ok(tx.outputs.clone());
     }
     if let Some(branch) = branch
-        && let Some(indexed) = branch.store.transaction(&txid)?
+        && let Some(tx) = branch.transaction(&txid)?
     {
-        return Ok(indexed.tx.outputs);
+        return Ok(tx.outputs);
     }
     if let Some(confirmed) = site.reader().transaction(&txid)? {
         return Ok(confirmed.tx.outputs);

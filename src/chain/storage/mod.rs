@@ -52,7 +52,7 @@ pub use derived::DerivedBatch;
 pub use descriptors::raise_fd_limit;
 pub use error::{StorageError, mentions_disk_failure};
 pub use index::{
-    AddressEntry, AddressTotals, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
+    AddressTotals, BlockId, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
 };
 pub use location::{network_path, path_by_id};
 pub use options::clear_block_cache;

@@ -214,7 +214,8 @@ pub(super) fn index_options() -> Options {
     table.set_cache_index_and_filter_blocks(true);
     add_bloom_filter(&mut table);
 
-    let mut options = database_options();
+    let mut options =
+        database_options().get_options_from_string(INSERT_HINT).expect("RocksDB knows this option");
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options
@@ -222,8 +223,7 @@ pub(super) fn index_options() -> Options {
 
 /// Options for a wallet's index.
 pub(super) fn table_options() -> Options {
-    let mut options =
-        index_options().get_options_from_string(INSERT_HINT).expect("RocksDB knows this option");
+    let mut options = index_options();
     options.set_write_buffer_size(WRITE_BUFFER_BYTES / 2);
     options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
     // Keys by txid make each new file overlap all others, so leveled compaction would rewrite the

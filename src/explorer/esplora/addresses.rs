@@ -284,11 +284,10 @@ fn confirmed_page(
         None => None,
     };
     view.branch
-        .history(&owner, before)
-        .take(CONFIRMED_PER_PAGE)
-        .map(|entry| {
-            let (indexed, status) = view.find(&entry?.txid)?;
-            view.describe(indexed, status)
+        .history(&owner, before, CONFIRMED_PER_PAGE)?
+        .into_iter()
+        .map(|(txid, position)| {
+            view.describe(view.branch.confirmed(&txid, &position)?, view.status(Some(position)))
         })
         .collect()
 }
@@ -371,7 +370,7 @@ pub(super) async fn search_by_prefix(
         for owner in view.branch.store.addresses(&prefix) {
             let owner = owner?;
             // The index also keeps addresses whose only transactions are in disconnected blocks.
-            if view.branch.totals(&owner)?.tx_count > 0 {
+            if view.branch.reader.has_history(&owner)? {
                 addresses.push(Address::new(owner, version).to_string());
             }
             if addresses.len() == MAX_MATCHES {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::ApiResult;
 use super::json::{WEIGHT_PER_BYTE, json, text};
-use super::view::{read_chain, unindexed};
+use super::view::{View, read_all_branches, read_chain, unindexed};
 use crate::error::RequestError;
 use crate::site::Site;
 
@@ -116,18 +116,31 @@ pub(super) async fn transactions(
             "Invalid start index {start}: expected a multiple of {TRANSACTIONS_PER_PAGE}."
         )));
     }
-    read_chain(&site, move |view| {
-        let block = require_block(view.site.reader(), &hash)?;
-        let mut page = Vec::new();
-        for tx in transactions_from(&block, start)?.iter().take(TRANSACTIONS_PER_PAGE) {
-            let txid = tx.txid();
-            let indexed = view.branch.store.transaction(&txid)?.unwrap_or_else(|| unindexed(tx));
-            let status = view.status(view.branch.position(&txid)?);
-            page.push(view.describe(indexed, status)?);
-        }
-        json(page)
-    })
-    .await
+    let unless_stale = move |view: &View<'_>| {
+        let info = require_header(&view.branch.reader, &hash)?;
+        info.in_active_chain.then(|| transaction_page(view, &hash, start)).transpose()
+    };
+    if let Some(page) = read_chain(&site, unless_stale).await? {
+        return Ok(page);
+    }
+    // The transactions of a stale block can spend outputs that only its own branch has.
+    read_all_branches(&site, move |view| transaction_page(view, &hash, start)).await
+}
+
+fn transaction_page(view: &View<'_>, hash: &BlockHash, start: usize) -> ApiResult {
+    let branch = view.branch;
+    let block = require_block(&branch.reader, hash)?;
+    let mut page = Vec::new();
+    for tx in transactions_from(&block, start)?.iter().take(TRANSACTIONS_PER_PAGE) {
+        let txid = tx.txid();
+        let position = branch.position(&txid)?;
+        let indexed = match &position {
+            Some(position) => branch.confirmed(&txid, position)?,
+            None => branch.store.transaction(&txid)?.unwrap_or_else(|| unindexed(tx)),
+        };
+        page.push(view.describe(indexed, view.status(position))?);
+    }
+    json(page)
 }
 
 /// Returns the transactions from `index` on. Fails if there are none.

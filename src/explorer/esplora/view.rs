@@ -44,8 +44,8 @@ impl View<'_> {
     /// Finds a transaction in the active chain or the mempool.
     pub(super) fn find(&self, txid: &Txid) -> Result<(IndexedTx, Status), RequestError> {
         let position = self.branch.position(txid)?;
-        let indexed = if position.is_some() {
-            self.branch.store.transaction(txid)?
+        let indexed = if let Some(position) = &position {
+            Some(self.branch.confirmed(txid, position)?)
         } else {
             self.unconfirmed.iter().find(|(other, _)| other == txid).map(|(_, tx)| unindexed(tx))
         };
@@ -55,7 +55,7 @@ impl View<'_> {
         Ok((indexed, self.status(position)))
     }
 
-    /// Describes a transaction, and looks up its spent outputs unless the index has them.
+    /// Describes a transaction, and looks up its spent outputs unless `indexed` has them.
     pub(super) fn describe(
         &self,
         indexed: IndexedTx,
@@ -94,6 +94,14 @@ pub(super) async fn read_chain<T: Send + 'static>(
     read_with(site, |_| Vec::new(), work).await
 }
 
+/// [`read_chain`] for an endpoint that also needs the transactions of side branches.
+pub(super) async fn read_all_branches<T: Send + 'static>(
+    site: &Arc<Site>,
+    work: impl Fn(&View<'_>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
+    read(site, Scope::AllBranches, |_| Vec::new(), work).await
+}
+
 /// [`read_with`] for an endpoint that needs only the transaction `txid` from the mempool.
 pub(super) async fn read_tx<T: Send + 'static>(
     site: &Arc<Site>,
@@ -111,9 +119,19 @@ pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
     selector: impl Fn(&Pool) -> Unconfirmed<U> + Clone + Send + 'static,
     work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Clone + Send + 'static,
 ) -> Result<T, RequestError> {
+    read(site, Scope::ActiveChain, selector, work).await
+}
+
+/// [`read_with`] for an index that covers `scope`.
+async fn read<U: Send + 'static, T: Send + 'static>(
+    site: &Arc<Site>,
+    scope: Scope,
+    selector: impl Fn(&Pool) -> Unconfirmed<U> + Clone + Send + 'static,
+    work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Clone + Send + 'static,
+) -> Result<T, RequestError> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let reason = match try_read(site, selector.clone(), work.clone(), deadline).await? {
+        let reason = match try_read(site, scope, selector.clone(), work.clone(), deadline).await? {
             Attempt::Done(result) => return Ok(result),
             Attempt::Retry(reason) => reason,
         };
@@ -124,16 +142,15 @@ pub(super) async fn read_with<U: Send + 'static, T: Send + 'static>(
     }
 }
 
-/// Makes one attempt of `read_with`. The mempool is read first, together with a view of the chain,
+/// Makes one attempt of `read`. The mempool is read first, together with a view of the chain,
 /// and the index is then read at the tip of that view.
 async fn try_read<U: Send + 'static, T: Send + 'static>(
     site: &Arc<Site>,
+    scope: Scope,
     selector: impl Fn(&Pool) -> Unconfirmed<U> + Send + 'static,
     work: impl Fn(&View<'_, U>) -> Result<T, RequestError> + Send + 'static,
     deadline: Instant,
 ) -> Result<Attempt<T>, RequestError> {
-    const REBUILDING: &str = "The index is being rebuilt";
-
     let select_if_loaded = move |pool: &Pool| {
         let validated_tip = if pool.needs_revalidation() { None } else { Some(pool.tip()) };
         pool.is_loaded().then(|| (selector(pool), validated_tip))
@@ -144,19 +161,19 @@ async fn try_read<U: Send + 'static, T: Send + 'static>(
         return Ok(Attempt::Retry("The node is starting or stopping"));
     };
 
-    let index = site.index.synced(Scope::ActiveChain, deadline).await?;
+    let index = site.index.synced(scope, deadline).await?;
     let is_mempool_behind = validated_tip != Some(chain.tip().hash);
     site.blocking(move |site| {
         let result = match index.at(chain) {
             Ok(Some(branch)) => {
                 work(&View { site, branch: &branch, unconfirmed, is_mempool_behind })
             }
-            Ok(None) => return Ok(Attempt::Retry(REBUILDING)),
+            Ok(None) => return Ok(Attempt::Retry("The active chain has just changed")),
             Err(error) => Err(error.into()),
         };
         // Neither a result nor an error from a corrupt index is reported.
         if index.store.is_corrupt() {
-            return Ok(Attempt::Retry(REBUILDING));
+            return Ok(Attempt::Retry("The index is corrupt, and will be rebuilt"));
         }
         result.map(Attempt::Done)
     })

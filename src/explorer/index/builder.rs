@@ -1,158 +1,182 @@
-//! Adds the chain's blocks to the index.
+//! Adds the chain's blocks to the index, many in each write batch.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 
-use quarry_chain::storage::{AddressEntry, AddressTotals, IndexBatch, StorageError, TxPosition};
+use itertools::Itertools;
+use quarry_chain::ChainReader;
+use quarry_chain::storage::{
+    AddressTotals, BlockId, IndexBatch, IndexStore, StorageError, TxPosition,
+};
 use quarry_core::keys::Address;
-use quarry_core::primitives::{BlockHash, Coin, PubkeyHash, Script, Transaction, TxOut};
+use quarry_core::primitives::{Block, CoinHasher, Encode, PubkeyHash};
+use quarry_core::util::caches;
+use quarry_core::util::limits::small_in_unit_tests;
 
 use super::branch::Branch;
+use super::effects::{address_effects, spent_by_each};
 
-/// Returns the output that created a coin.
-pub(crate) fn output_of(coin: &Coin) -> TxOut {
-    TxOut { value: coin.value.into(), script_pubkey: Script::p2pkh(&coin.pubkey_hash) }
+/// A larger block is copied into the index, so that a request need not read all of it for one
+/// transaction. RocksDB reads this many bytes for any lookup.
+const MAX_UNCOPIED_BLOCK_BYTES: usize = 4 << 10;
+/// Maximum number of blocks in a batch. It bounds the list of their heights.
+const MAX_BATCH_BLOCKS: u32 = 1 << 16;
+/// Memory for each address of a batch: its totals, and the entries that the commit adds for it.
+const BYTES_PER_ADDRESS: usize = 400;
+
+/// A batch ends with the block that takes its memory to this many bytes. Smaller batches store the
+/// totals of a busy address more often, and RocksDB inserts their entries more slowly.
+fn max_batch_bytes() -> usize {
+    small_in_unit_tests(caches::size(8 << 20, 1 << 20), 2 << 10)
 }
 
 /// Indexes the missing blocks of `branch`, lowest first. Before each block, calls `should_continue`
-/// with its height. Returns `false` if that callback or a missing block ended the work early.
+/// with its height. Returns `false` if that callback ended the work early.
 pub(super) fn index_branch(
     branch: &Branch,
     mut should_continue: impl FnMut(u32) -> bool,
 ) -> Result<bool, StorageError> {
-    for height in first_missing_height(branch)?..=branch.tip.height {
-        let Some(hash) = branch.reader.ancestor(&branch.tip.hash, height) else {
-            return Ok(false);
-        };
-        if !should_continue(height) || !index_connected(branch, hash, height)? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
+    let mut next_height = branch.first_missing_height()?;
+    while next_height <= branch.tip.height {
+        // After a reorg, indexing resumes at the end of a batch. A batch therefore goes at most
+        // halfway to the tip, so that a reorg repeats no more blocks than it disconnects.
+        let count = ((branch.tip.height - next_height) / 2 + 1).min(MAX_BATCH_BLOCKS);
+        let heights = (next_height..next_height + count).collect_vec();
 
-/// Returns the lowest height of `branch` that is not indexed. The indexed blocks are a prefix of
-/// every branch, so a binary search finds it.
-fn first_missing_height(branch: &Branch) -> Result<u32, StorageError> {
-    let mut low = 0;
-    let mut high = branch.tip.height + 1;
-    while low < high {
-        let middle = low.midpoint(high);
-        match branch.reader.ancestor(&branch.tip.hash, middle) {
-            Some(hash) if branch.store.has_chain(&hash)? => low = middle + 1,
-            Some(_) | None => high = middle,
-        }
-    }
-    Ok(low)
-}
-
-/// Indexes a block whose parent is indexed. Returns `false` if it or its undo data is missing.
-fn index_connected(branch: &Branch, hash: BlockHash, height: u32) -> Result<bool, StorageError> {
-    let block = branch.reader.block(&hash)?;
-    let undo = branch.reader.undo(&hash)?;
-    let (Some(block), Some(undo)) = (block, undo) else {
-        return Ok(false);
-    };
-
-    let address_version = branch.reader.spec().address_version;
-    let mut spent_coins = undo.spent.iter();
-    let mut totals = HashMap::new();
-    let mut batch = IndexBatch::default();
-    for (index, tx) in (0..).zip(&block.transactions) {
-        let txid = tx.txid();
-        let position = TxPosition { block: hash, height, index };
-        // The undo data has no coin for the input of the coinbase.
-        let spent_count = if index == 0 { 0 } else { tx.inputs.len() };
-        let spent: Vec<TxOut> = spent_coins.by_ref().take(spent_count).map(output_of).collect();
-        batch.put_transaction(&txid, tx, &spent);
-        batch.put_position(&txid, &position);
-
-        // When the block first involves an address, load the address's totals up to the parent.
-        let outputs = tx.outputs.iter().chain(&spent);
-        for owner in outputs.filter_map(|output| output.script_pubkey.as_p2pkh()) {
-            if let Entry::Vacant(slot) = totals.entry(owner) {
-                let earlier = branch.totals_before(&owner, Some((height, 0)))?;
-                if earlier.tx_count == 0 {
-                    batch.put_address(&owner, &Address::new(owner, address_version).to_string());
-                }
-                slot.insert(earlier);
+        let mut batch = BranchBatch::new(branch);
+        for block in branch.reader.blocks_at(&heights) {
+            let (hash, height, block) = block?;
+            if !should_continue(height) {
+                batch.commit()?;
+                return Ok(false);
+            }
+            batch.add(BlockId { height, hash }, &block)?;
+            next_height = height + 1;
+            if batch.size() >= max_batch_bytes() {
+                break;
             }
         }
-        for owner in add_transaction(&mut totals, tx, &spent) {
-            let entry = AddressEntry { txid, position, totals: totals[&owner] };
-            batch.put_history(&owner, &entry);
-        }
+        batch.commit()?;
     }
-    batch.put_block(&hash);
-    // The parent is fully indexed, so this block and all its ancestors now are.
-    batch.put_chain(&hash);
-    branch.store.commit(batch)?;
     Ok(true)
 }
 
-/// Adds a transaction that spends `spent` to the totals of each address that it involves, and
-/// returns those addresses.
-fn add_transaction(
-    totals: &mut HashMap<PubkeyHash, AddressTotals>,
-    tx: &Transaction,
-    spent: &[TxOut],
-) -> Vec<PubkeyHash> {
-    let mut owners = Vec::new();
-    for output in &tx.outputs {
-        if let Some(owner) = output.script_pubkey.as_p2pkh() {
-            let totals = totals.entry(owner).or_default();
-            totals.funded_txo_count += 1;
-            totals.funded_txo_sum += u128::from(output.value.0);
-            owners.push(owner);
-        }
-    }
-    for output in spent {
-        if let Some(owner) = output.script_pubkey.as_p2pkh() {
-            let totals = totals.entry(owner).or_default();
-            totals.spent_txo_count += 1;
-            totals.spent_txo_sum += u128::from(output.value.0);
-            owners.push(owner);
-        }
-    }
-
-    owners.sort_unstable();
-    owners.dedup();
-    for owner in &owners {
-        totals.entry(*owner).or_default().tx_count += 1;
-    }
-    owners
+/// Consecutive blocks of a branch. A batch has ended at the parent of the first one.
+struct BranchBatch<'a> {
+    branch: &'a Branch,
+    entries: IndexBatch,
+    /// What the blocks add to the totals of each address.
+    changes: HashMap<PubkeyHash, AddressTotals, CoinHasher>,
+    first_height: Option<u32>,
+    last_block: Option<BlockId>,
 }
 
-/// Indexes the transactions of all stored blocks outside the active chain, until `should_continue`
-/// returns `false`. These blocks have no undo data, so they get no address histories.
+impl<'a> BranchBatch<'a> {
+    fn new(branch: &'a Branch) -> Self {
+        Self {
+            branch,
+            entries: IndexBatch::default(),
+            changes: HashMap::default(),
+            first_height: None,
+            last_block: None,
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.entries.size() + self.changes.len() * BYTES_PER_ADDRESS
+    }
+
+    fn add(&mut self, id: BlockId, block: &Block) -> Result<(), StorageError> {
+        let is_copied = block.encoded_len() > MAX_UNCOPIED_BLOCK_BYTES;
+        let spent = spent_by_each(&self.branch.reader, &id.hash, block)?;
+        for ((index, tx), spent) in (0..).zip(&block.transactions).zip(spent) {
+            let txid = tx.txid();
+            if is_copied {
+                let position = TxPosition { block: id.hash, height: id.height, index };
+                self.entries.put_position(&txid, &position);
+                self.entries.put_transaction(&txid, tx, &spent);
+            } else {
+                self.entries.put_txid(&txid);
+            }
+            self.entries.put_spends(&txid, tx);
+            for (owner, effect) in address_effects(tx, &spent) {
+                *self.changes.entry(owner).or_default() += effect;
+            }
+        }
+        self.entries.put_block(&id.hash, is_copied);
+        self.first_height.get_or_insert(id.height);
+        self.last_block = Some(id);
+        Ok(())
+    }
+
+    /// Writes the entries, and the new totals of each address that the blocks involve.
+    fn commit(self) -> Result<(), StorageError> {
+        let Self { branch, mut entries, changes, first_height, last_block } = self;
+        let (Some(first_height), Some(last_block)) = (first_height, last_block) else {
+            return Ok(());
+        };
+        let address_version = branch.reader.spec().address_version;
+        // In key order, consecutive seeks read the same parts of the index.
+        for (owner, mut totals) in changes.into_iter().sorted_unstable_by_key(|(owner, _)| *owner) {
+            if !branch.store.has_address(&owner)? {
+                entries.put_address(&owner, &Address::new(owner, address_version).to_string());
+            } else if let Some(parent_height) = first_height.checked_sub(1)
+                && let Some((_, earlier)) = branch.stored_totals(&owner, parent_height)?
+            {
+                totals += earlier;
+            }
+            entries.put_totals(&owner, &last_block, &totals);
+        }
+        entries.put_batch_end(&last_block);
+        branch.store.commit(entries)
+    }
+}
+
+/// Copies all stored blocks outside the active chain, because the chain database cannot find their
+/// transactions. Before each block, calls `should_continue` with its height. Returns `false` if
+/// that callback ended the work early.
+///
+/// `reader` must follow the tip. A view would miss the blocks that were disconnected since.
 pub(super) fn index_side_branches(
-    branch: &Branch,
-    should_continue: impl Fn() -> bool,
-) -> Result<(), StorageError> {
-    let Branch { reader, store, .. } = branch;
-    for header in reader.side_headers(0..u32::MAX)?.take_while(|_| should_continue()) {
+    reader: &ChainReader,
+    store: &IndexStore,
+    mut should_continue: impl FnMut(u32) -> bool,
+) -> Result<bool, StorageError> {
+    let mut batch = IndexBatch::default();
+    for header in reader.side_headers(0..u32::MAX)? {
         let (height, hash) = header?;
-        if !store.has_block(&hash)? {
-            index_side_block(branch, hash, height)?;
+        if !should_continue(height) {
+            store.commit(batch)?;
+            return Ok(false);
+        }
+        if !store.has_copy(&hash)?
+            && let Some(block) = reader.block_at(&hash, height)?
+        {
+            copy_side_block(store, &mut batch, BlockId { height, hash }, &block)?;
+        }
+        if batch.size() >= max_batch_bytes() {
+            store.commit(std::mem::take(&mut batch))?;
         }
     }
-    Ok(())
+    store.commit(batch)?;
+    Ok(true)
 }
 
-fn index_side_block(branch: &Branch, hash: BlockHash, height: u32) -> Result<(), StorageError> {
-    let Some(block) = branch.reader.block(&hash)? else {
-        return Ok(());
-    };
-    let mut batch = IndexBatch::default();
+fn copy_side_block(
+    store: &IndexStore,
+    batch: &mut IndexBatch,
+    id: BlockId,
+    block: &Block,
+) -> Result<(), StorageError> {
     for (index, tx) in (0..).zip(&block.transactions) {
         let txid = tx.txid();
-        // An existing entry may have the spent outputs, which are unknown here.
-        if branch.store.transaction(&txid)?.is_none() {
+        // A side branch has no undo data, but an existing copy may have the spent outputs.
+        if store.transaction(&txid)?.is_none() {
             batch.put_transaction(&txid, tx, &[]);
+            batch.put_spends(&txid, tx);
         }
-        let position = TxPosition { block: hash, height, index };
-        batch.put_position(&txid, &position);
+        batch.put_position(&txid, &TxPosition { block: id.hash, height: id.height, index });
     }
-    batch.put_block(&hash);
-    branch.store.commit(batch)
+    let is_copied = true;
+    batch.put_block(&id.hash, is_copied);
+    Ok(())
 }

@@ -8,12 +8,16 @@
 //! |---|---|
 //! | `service` | the background task, and the handle with which requests wait |
 //! | `builder` | turning blocks into index entries |
-//! | `branch` | reading the entries of one branch |
+//! | `branch` | reading one branch from the index and the chain database |
+//! | `effects` | what a transaction spends, and adds to the totals of addresses |
 
 mod branch;
 mod builder;
+mod effects;
 mod service;
+#[cfg(test)]
+mod tests;
 
 pub(super) use branch::Branch;
-pub(super) use builder::output_of;
+pub(super) use effects::output_of;
 pub(super) use service::{Index, Scope};

@@ -5,14 +5,15 @@
 //! after its request. Requests are numbered from 1 for that purpose.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use quarry_chain::ChainReader;
 use quarry_chain::events::EventLog;
 use quarry_chain::storage::{IndexStore, StorageError};
-use quarry_chain::{ChainReader, Tip};
 use quarry_core::util::log;
+use quarry_core::util::sync::lock;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
@@ -34,15 +35,27 @@ pub(crate) enum Scope {
     AllBranches,
 }
 
+/// What the task is doing, for the requests that wait.
+#[derive(Debug, Clone, Copy)]
+enum Progress {
+    /// The database is being opened, or replaced. It is not yet known what it lacks.
+    Opening,
+    /// The active chain is indexed below this height.
+    ActiveChain(u32),
+    /// The active chain is indexed, and the side branches are below this height.
+    SideBranches(u32),
+}
+
 /// The result of one pass over the chain.
 #[derive(Clone)]
-enum Outcome {
-    /// The index covers `tip`. The reference is weak, so that only the task keeps the database open.
+pub(super) enum Outcome {
+    /// The index covers the tip of `view`. The reference is weak, so that only the task keeps the
+    /// database open.
     Complete {
         store: Weak<IndexStore>,
-        tip: Tip,
+        view: ChainReader,
     },
-    /// The shutdown or a missing block ended the pass.
+    /// The shutdown ended the pass.
     Interrupted,
     Failed,
 }
@@ -68,8 +81,7 @@ pub(crate) struct Index {
     side_changes: AtomicU64,
     /// The latest finished pass.
     finished: watch::Sender<Pass>,
-    /// The height being indexed, for progress messages.
-    height: AtomicU32,
+    progress: Mutex<Progress>,
 }
 
 impl Index {
@@ -87,7 +99,7 @@ impl Index {
             wants_side_branches: AtomicBool::new(false),
             side_changes: AtomicU64::new(NO_SIDE_BRANCHES),
             finished: watch::Sender::new(Pass { last_request: 0, outcome: Outcome::Interrupted }),
-            height: AtomicU32::new(0),
+            progress: Mutex::new(Progress::Opening),
         }
     }
 
@@ -122,11 +134,27 @@ impl Index {
                 return Err(RequestError::internal(&"the index is not available"));
             }
         }
-        Err(RequestError::unavailable(format_args!(
-            "The index is being built (block {} of {})",
-            self.height.load(Ordering::Relaxed),
-            self.reader.tip().height
-        )))
+        Err(self.not_ready())
+    }
+
+    /// Returns the error that tells a request how far the index is.
+    pub(super) fn not_ready(&self) -> RequestError {
+        let progress = *lock(&self.progress);
+        let tip = self.reader.tip().height;
+        let step = match progress {
+            Progress::Opening => "opening its database".to_owned(),
+            Progress::ActiveChain(height) => format!("block {} of {tip}", height.min(tip)),
+            Progress::SideBranches(height) => {
+                format!("side branches, height {height} of {}", height.max(tip))
+            }
+        };
+        RequestError::unavailable(format_args!("The index is being built ({step})"))
+    }
+
+    /// Records the progress of a pass, and returns whether the pass may continue.
+    fn report(&self, progress: Progress) -> bool {
+        *lock(&self.progress) = progress;
+        !self.cancel.is_cancelled()
     }
 
     /// Requests a pass that covers `scope`, and returns the number of the request.
@@ -143,11 +171,11 @@ impl Index {
     /// Returns the index that a pass left, unless the pass was incomplete or the database has since
     /// been closed or found corrupt.
     fn branch_of(&self, outcome: &Outcome) -> Option<Branch> {
-        let Outcome::Complete { store, tip } = outcome else {
+        let Outcome::Complete { store, view } = outcome else {
             return None;
         };
         let store = store.upgrade().filter(|store| !store.is_corrupt())?;
-        Some(Branch { store, tip: *tip, reader: self.reader.clone() })
+        Some(Branch::new(store, view.clone()))
     }
 
     /// Makes a pass for each request and, once the index is open, for each new tip, until shutdown.
@@ -184,7 +212,7 @@ impl Index {
     }
 
     /// Makes one pass. `store` holds the open database between passes. Blocking.
-    fn pass(&self, store: &mut Option<Arc<IndexStore>>) -> Outcome {
+    pub(super) fn pass(&self, store: &mut Option<Arc<IndexStore>>) -> Outcome {
         let wants_side_branches = self.wants_side_branches.swap(false, Ordering::Relaxed);
         let scope = if wants_side_branches { Scope::AllBranches } else { Scope::ActiveChain };
         let mut result = self.fill(store, scope);
@@ -195,7 +223,7 @@ impl Index {
         result.unwrap_or_else(|error| {
             log::error!(%error, "cannot update the explorer's index");
             // RocksDB rejects all writes after a failed one, so the next pass must reopen it.
-            close(store);
+            self.close(store);
             Outcome::Failed
         })
     }
@@ -207,7 +235,7 @@ impl Index {
     ) -> Result<&'a Arc<IndexStore>, StorageError> {
         if slot.as_ref().is_some_and(|store| store.is_corrupt()) {
             log::warn!("the explorer's index is corrupt; rebuilding it");
-            close(slot);
+            self.close(slot);
             if let Some(dir) = &self.dir {
                 IndexStore::delete(dir)?;
             }
@@ -229,38 +257,35 @@ impl Index {
         scope: Scope,
     ) -> Result<Outcome, StorageError> {
         let store = self.open(slot)?;
-        let view = self.reader.view();
-        let branch = Branch { store: Arc::clone(store), tip: view.tip(), reader: view };
-        let is_running = || !self.cancel.is_cancelled();
-        let proceed = |height| {
-            self.height.store(height, Ordering::Relaxed);
-            is_running()
-        };
-        if !index_branch(&branch, proceed)? {
+        let branch = Branch::new(Arc::clone(store), self.reader.view());
+        if !index_branch(&branch, |height| self.report(Progress::ActiveChain(height)))? {
             return Ok(Outcome::Interrupted);
         }
+        self.report(Progress::ActiveChain(branch.tip.height));
 
         // A year of mining leaves tens of thousands of stale blocks, too many to check for each
         // page view. So they are checked only if a side branch has gained a block since the last
         // check.
         let changes = self.reader.side_changes();
-        if scope == Scope::AllBranches {
-            let covered_changes = self.side_changes.swap(changes, Ordering::Relaxed);
-            if covered_changes != changes {
-                index_side_branches(&branch, is_running)?;
+        if scope == Scope::AllBranches && self.side_changes.load(Ordering::Relaxed) != changes {
+            let report = |height| self.report(Progress::SideBranches(height));
+            if !index_side_branches(&self.reader, store, report)? {
+                return Ok(Outcome::Interrupted);
             }
+            self.side_changes.store(changes, Ordering::Relaxed);
         }
-        Ok(Outcome::Complete { store: Arc::downgrade(store), tip: branch.tip })
+        Ok(Outcome::Complete { store: Arc::downgrade(store), view: branch.reader })
     }
-}
 
-/// Closes the database once the requests that are reading it have finished.
-fn close(slot: &mut Option<Arc<IndexStore>>) {
-    let Some(mut store) = slot.take() else {
-        return;
-    };
-    while let Err(shared) = Arc::try_unwrap(store) {
-        store = shared;
-        std::thread::sleep(RELEASE_POLL);
+    /// Closes the database once the requests that are reading it have finished.
+    fn close(&self, slot: &mut Option<Arc<IndexStore>>) {
+        self.report(Progress::Opening);
+        let Some(mut store) = slot.take() else {
+            return;
+        };
+        while let Err(shared) = Arc::try_unwrap(store) {
+            store = shared;
+            std::thread::sleep(RELEASE_POLL);
+        }
     }
 }

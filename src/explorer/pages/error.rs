@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::State;
+use axum::http::header::RETRY_AFTER;
 use axum::response::{IntoResponse, Response};
 use maud::html;
 
@@ -20,7 +21,11 @@ pub(super) async fn render(State(site): State<Arc<Site>>, mut response: Response
         h1 { (title) }
         section.card { p { (error.message) } }
     };
-    (error.status, layout::page(&site, title, &body)).into_response()
+    let mut page = (error.status, layout::page(&site, title, &body)).into_response();
+    if let Some(delay) = response.headers_mut().remove(RETRY_AFTER) {
+        page.headers_mut().insert(RETRY_AFTER, delay);
+    }
+    page
 }
 
 /// Fallback handler for unknown paths.

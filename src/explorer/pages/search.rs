@@ -199,13 +199,11 @@ fn find(
         txids.extend(log.txids().filter(|txid| part.is_in(txid) && pattern.matches(txid)));
         drop(log);
 
-        let Some(Branch { store, .. }) = index else {
+        let Some(index) = index else {
             continue;
         };
-        for txid in store.txids_with(&part, MAX_CANDIDATES)? {
-            if pattern.matches(&txid)
-                && store.positions(&txid)?.iter().any(|position| is_known(&position.block))
-            {
+        for txid in index.txids_with(&part, MAX_CANDIDATES)? {
+            if pattern.matches(&txid) && index.blocks_with(&txid)?.iter().any(is_known) {
                 txids.insert(txid);
             }
         }

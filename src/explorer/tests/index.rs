@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use quarry_chain::storage::IndexStore;
-use quarry_core::primitives::ChainId;
+use quarry_core::primitives::{ChainId, OutPoint};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -125,7 +125,7 @@ fn index_recovers_from_a_torn_log_a_broken_manifest_and_another_network() {
     let index = dir.path().join("index");
     let assert_whole = || assert_eq!(received(&site_in(dir.path(), 9), 1), (9, 450 * COIN));
     assert_whole();
-    // As after a power failure, the write-ahead log ends in the middle of a block's batch.
+    // As after a power failure, the write-ahead log ends in the middle of a batch.
     let files = fs::read_dir(&index).unwrap().map(|file| file.unwrap().path());
     let logs: Vec<_> = files.filter(|path| path.extension() == Some("log".as_ref())).collect();
     let bytes = fs::read(&logs[0]).unwrap();
@@ -172,4 +172,90 @@ fn stale_block_is_indexed_after_an_earlier_pass_over_the_side_branches() {
         let txid = site.mine_on(parent, &[], salt).transactions[0].txid();
         assert_eq!(site.indexed(&format!("/tx/{txid}")).status, 200);
     }
+}
+
+#[test]
+fn waiting_request_is_told_how_far_the_index_is() {
+    let start = CancellationToken::new();
+    let signal = start.clone().cancelled_owned();
+    let site = Site::start_after(signal, TestChain::new(), None, Config::default());
+    let txid = coinbase_coin(&site.mine(&[])).txid;
+    let api = format!("/api/address/{}", address_of(1));
+    let page = format!("/tx/{txid}");
+    let unknown = format!("/tx/{}", "11".repeat(32));
+    let search = "/search?q=abcdefabcdef".to_owned();
+    let address = site.address;
+    std::thread::scope(|scope| {
+        for (path, status) in [(&api, 503), (&page, 200), (&unknown, 503), (&search, 503)] {
+            scope.spawn(move || {
+                let response = get(address, path);
+                assert_eq!(response.status, status, "{path}");
+                let progress = "The index is being built (opening its database)";
+                assert!(response.body.contains(progress), "{path}: {response:?}");
+                assert_eq!(response.head.contains("retry-after: 1"), status == 503, "{path}");
+            });
+        }
+    });
+    start.cancel();
+    assert_eq!(received(&site, 1), (1, 50 * COIN));
+}
+
+/// The index copies a block with 130 outputs, and reads one with a single output from the chain.
+///
+/// ```text
+/// 1 - 2  - 3  - - - 4 - 5    2 has the parent, and 3 its child
+///   \ 2' - 3' - 4'
+/// ```
+#[test]
+fn small_and_large_blocks_give_the_same_details_on_any_branch() {
+    for output_count in [1, 130] {
+        let site = Site::new();
+        let first = site.mine(&[]);
+        let parent = pay(1, &[coinbase_coin(&first)], &vec![(2, 9_000); output_count]);
+        let coin = OutPoint { txid: parent.txid(), vout: 0 };
+        let child = pay(2, &[coin], &vec![(3, 60); output_count]);
+        site.mine(&[&parent]);
+        let third = site.mine(&[&child]);
+
+        let txid = child.txid().to_string();
+        let block_path = format!("/block/{}/txs", third.hash());
+        let assert_confirmed = || {
+            let tx = site.api(&format!("/tx/{txid}"));
+            assert_eq!(tx["status"]["block_height"], 3);
+            assert_eq!(tx["vin"][0]["prevout"]["value"], 9_000);
+            assert_eq!(site.api(&block_path)[1], tx);
+            assert_eq!(site.api(&format!("/address/{}/txs", address_of(3))), json!([tx]));
+            assert_eq!(site.api(&format!("/tx/{}/outspend/0", coin.txid))["txid"], json!(txid));
+        };
+        let assert_searchable = || {
+            for digits in [&txid[..12], &txid[52..]] {
+                let response = site.indexed(&format!("/search?q={digits}"));
+                assert!(response.head.contains(&format!("location: /tx/{txid}")), "{response:?}");
+            }
+        };
+        assert_confirmed();
+        assert_searchable();
+
+        // The rival keeps the parent and the child from returning to the mempool.
+        let rival = pay(1, &[coinbase_coin(&first)], &[(4, 9_000)]);
+        let mut other = site.mine_on(first.hash(), &[&rival], 9);
+        for _ in 0..2 {
+            other = site.mine_on(other.hash(), &[], 9);
+        }
+        let stale = site.api(&block_path);
+        assert_eq!(stale[1]["status"], json!({ "confirmed": false }));
+        assert_eq!(stale[1]["vin"][0]["prevout"]["value"], 9_000);
+        assert_searchable();
+
+        let fourth = site.mine_on(third.hash(), &[], 0);
+        site.mine_on(fourth.hash(), &[], 0);
+        assert_confirmed();
+    }
+}
+
+#[test]
+fn genesis_transaction_is_confirmed_at_height_0() {
+    let site = Site::new();
+    let txid = site.chain.reader().spec().genesis_block().transactions[0].txid();
+    assert_eq!(site.api(&format!("/tx/{txid}"))["status"]["block_height"], 0);
 }

@@ -58,6 +58,16 @@ impl Site {
     }
 
     fn start(chain: TestChain, network: Option<NetworkHandle>, config: Config) -> Self {
+        Self::start_after(std::future::ready(()), chain, network, config)
+    }
+
+    /// Serves requests at once, but starts the background work only when `signal` completes.
+    fn start_after(
+        signal: impl Future<Output = ()> + Send + 'static,
+        chain: TestChain,
+        network: Option<NetworkHandle>,
+        config: Config,
+    ) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
         let stop = CancellationToken::new();
@@ -81,7 +91,9 @@ impl Site {
             let _inside = runtime.enter();
             let (app, background) = application(context, config, stop.clone());
             let serving = serve_browsers("explorer", listener, app, limits(None), stop.clone());
+            let stop = stop.clone();
             tokio::spawn(async move {
+                stop.run_until_cancelled(signal).await;
                 background.await;
                 serving.await.expect("the server does not panic");
             })

@@ -167,9 +167,8 @@ impl Lookup<'_> {
         hint: Option<BlockHash>,
     ) -> Result<(Vec<HeaderInfo>, Option<Transaction>), StorageError> {
         let reader = self.site.reader();
-        let (hashes, tx) = if let Some(Branch { store, .. }) = self.index {
-            let hashes = store.positions(txid)?.iter().map(|position| position.block).collect();
-            (hashes, store.transaction(txid)?.map(|indexed| indexed.tx))
+        let (hashes, tx) = if let Some(index) = self.index {
+            (index.blocks_with(txid)?, index.transaction(txid)?)
         } else if let Some(hash) = hint
             && let Some(block) = reader.block(&hash)?
         {
