@@ -337,6 +337,10 @@ impl Entry {
         }
     }
 
+    pub(super) fn mempool_tx(&self) -> MempoolTx {
+        MempoolTx { txid: self.txid, tx: Arc::clone(&self.tx), time: self.time }
+    }
+
     pub(super) fn info(&self) -> EntryInfo {
         EntryInfo {
             txid: self.txid,

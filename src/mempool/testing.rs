@@ -69,14 +69,17 @@ impl Drop for Running {
 }
 
 impl MempoolHandle {
-    /// Blocks the mempool thread until the returned sender is dropped.
+    /// Blocks the mempool thread from this call's return until the returned sender is dropped.
     pub fn hold_blocking(&self) -> Sender<()> {
         let (release, released) = channel::<()>();
+        let (report_held, held) = channel();
         let query = Command::Query(Box::new(move |_| {
+            let _ = report_held.send(());
             // Both a message and a dropped sender release the thread.
             let _ = released.recv();
         }));
         assert!(self.commands.blocking_send(query).is_ok(), "the mempool is running");
+        held.recv().expect("the mempool runs the query");
         release
     }
 

@@ -2,7 +2,7 @@
 
 mod chain_updates;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use quarry_chain::events::{MempoolEvent, RemovalReason};
@@ -258,14 +258,14 @@ impl Pool {
 
     /// Returns all transactions, parents before children.
     pub fn transactions(&self) -> Vec<MempoolTx> {
-        self.graph
-            .parents_first()
-            .map(|entry| MempoolTx {
-                txid: entry.txid,
-                tx: Arc::clone(&entry.tx),
-                time: entry.time,
-            })
-            .collect()
+        self.graph.parents_first().map(Entry::mempool_tx).collect()
+    }
+
+    /// Returns the transactions that spend any of `outpoints`, parents before children.
+    pub(crate) fn transactions_spending(&self, outpoints: &[OutPoint]) -> Vec<MempoolTx> {
+        let txids: HashSet<&Txid> =
+            outpoints.iter().filter_map(|outpoint| self.graph.spender(outpoint)).collect();
+        self.graph.in_order(txids.into_iter()).into_iter().map(Entry::mempool_tx).collect()
     }
 
     /// Returns the locally submitted transactions, parents before children.

@@ -153,6 +153,14 @@ impl MempoolHandle {
         self.query_blocking(|pool| pool.transactions())
     }
 
+    /// Returns the transactions that spend any of `outpoints`, parents before children.
+    pub fn transactions_spending_blocking(
+        &self,
+        outpoints: Vec<OutPoint>,
+    ) -> Result<Vec<MempoolTx>, MempoolStopped> {
+        self.query_blocking(move |pool| pool.transactions_spending(&outpoints))
+    }
+
     /// Returns the locally submitted transactions, parents before children.
     pub async fn local_transactions(&self) -> Result<Vec<Arc<Transaction>>, MempoolStopped> {
         self.query(|pool| pool.local_transactions()).await

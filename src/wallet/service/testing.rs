@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quarry_chain::testing::TestChain;
 use quarry_core::primitives::{Amount, Block, PubkeyHash, Script, Txid};
+use quarry_mempool::Policy;
 use quarry_mempool::testing::Running;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -25,10 +26,13 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new() -> Self {
+        Self::over(TestChain::new(), Policy::default())
+    }
+
+    pub(super) fn over(chain: TestChain, policy: Policy) -> Self {
         let dir = tempfile::tempdir().unwrap();
         Wallet::create(dir.path().join("wallet.json"), None).unwrap();
-        let chain = TestChain::new();
-        let mempool = Running::over(&chain);
+        let mempool = Running::with_policy(&chain, policy);
         let context = WalletContext {
             chain: chain.handle().clone(),
             mempool: mempool.handle().clone(),

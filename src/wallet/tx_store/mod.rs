@@ -223,13 +223,22 @@ impl TxStore {
 
     /// Undoes the tip block. Its transactions do not count as mempool transactions until they are
     /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
-    pub(crate) fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
+    ///
+    /// Returns the outputs whose spenders in the mempool the caller must add again, because the
+    /// mempool may have no change to report: it skips a tip that another one replaces at once.
+    pub(crate) fn disconnect(
+        &mut self,
+        hash: &BlockHash,
+        height: u32,
+        block: &Block,
+    ) -> Vec<OutPoint> {
         let undone = self.pop_confirmed(hash, height);
         self.tip = (block.header.prev_block, height.saturating_sub(1));
         let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
         let mut affected = self.remove_block_conflicts(hash, block, &txids);
 
         let mut reward_spenders = Vec::new();
+        let mut uncertain = Vec::new();
         for mut view in undone.into_iter().rev() {
             if let TxStatus::Block { index, .. } = view.status
                 && let Some(tx) = block.transactions.get(index as usize)
@@ -242,6 +251,8 @@ impl TxStore {
                     reward_spenders.extend(children);
                 } else {
                     affected.push(view.txid);
+                    uncertain.extend(inputs(tx));
+                    uncertain.extend(view.credits.iter().map(|credit| view.outpoint(credit)));
                 }
                 let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), view);
                 self.put(Entry { was_confirmed: true, ..entry });
@@ -255,7 +266,16 @@ impl TxStore {
         for txid in reward_spenders {
             self.remove_mempool_tx(&txid);
             self.mark_abandoned(&txid);
+            if let Some(entry) = self.unconfirmed.get(&txid) {
+                uncertain.extend(inputs(&entry.tx));
+            }
         }
+        uncertain
+    }
+
+    /// Returns the confirmed UTXOs that were created at or above `height`.
+    pub(crate) fn outpoints_since(&self, height: u32) -> impl Iterator<Item = OutPoint> {
+        self.confirmed.coins_at(height..=u32::MAX).map(|(point, _)| point)
     }
 
     /// Removes the tip block's transactions from `confirmed`, and returns them, last first.
@@ -362,7 +382,7 @@ impl TxStore {
             view.mark_sent(tx);
             view.seen = view.seen.min(time);
         };
-        if self.confirmed.update(&txid, mark_sent).is_some() {
+        if self.confirmed.update(tx, &txid, mark_sent).is_some() {
             return;
         }
         let mut entry = self.take_or_new(tx, txid, time, owns);

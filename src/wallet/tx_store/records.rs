@@ -53,7 +53,7 @@ impl TxStore {
     /// conflicts must be limited to blocks of the store's chain.
     pub(crate) fn restore(&mut self, record: TxRecord, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = record.tx.txid();
-        match self.confirmed.update(&txid, |view| view.seen = record.seen) {
+        match self.confirmed.update(&record.tx, &txid, |view| view.seen = record.seen) {
             // The transaction has confirmed since it was abandoned, so its record is outdated.
             Some(_) if record.abandoned => {
                 self.unsaved.insert(txid);

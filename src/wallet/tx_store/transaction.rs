@@ -256,6 +256,17 @@ pub(super) fn credits(
     outputs(tx, txid).filter(|output| owns(&output.hash)).collect()
 }
 
+/// Returns the height with which a coinbase's script begins (BIP34). Returns `None` for any other
+/// transaction, and for the heights up to 16, which are opcodes.
+pub(super) fn reward_height(tx: &Transaction) -> Option<u32> {
+    let input = tx.inputs.first().filter(|_| tx.is_coinbase())?;
+    let (length, rest) = input.script_sig.as_bytes().split_first()?;
+    let length = usize::from(*length);
+    let mut height = [0; size_of::<u32>()];
+    height.get_mut(..length)?.copy_from_slice(rest.get(..length)?);
+    Some(u32::from_le_bytes(height))
+}
+
 /// Returns the outputs that a transaction spends, which for a coinbase are none.
 pub(super) fn inputs(tx: &Transaction) -> impl Iterator<Item = OutPoint> {
     #[cfg(test)]

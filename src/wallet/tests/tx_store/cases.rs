@@ -68,7 +68,7 @@ fn reorg_of_funding_coinbase_abandons_outgoing_tx() {
     assert_eq!((coins(&model), model.pool.len()), (30, 0));
 
     model.disconnect_blocks(4);
-    model.reload_mempool();
+    model.finish_reorg();
     assert_eq!(coins(&model), 0, "the reorg also removed the input");
     assert_eq!(
         model.store.transaction(&payment.txid()).map(|tx| tx.status),
@@ -117,7 +117,7 @@ fn confirmed_conflict_releases_reserved_inputs() {
     assert_ne!(observable_state(&model.store).0, before.0);
     assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
     model.disconnect_blocks(1);
-    model.reload_mempool();
+    model.finish_reorg();
     assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
 
@@ -279,7 +279,7 @@ fn rebroadcast_ends_abandonment() {
     assert!(place(&model).is_some_and(|place| place.is_confirmed()));
     model.disconnect_blocks(1);
     assert_eq!(place(&model), Some(TxStatus::Sent));
-    model.reload_mempool();
+    model.finish_reorg();
     assert_eq!(place(&model), Some(TxStatus::Mempool));
     assert_eq!(observable_state(&model.store), observable_state(&model.rescan()));
 }
@@ -365,7 +365,7 @@ fn tx_stays_outgoing_when_reorg_removes_its_input() {
     let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
     model.send(&payment);
     model.disconnect_blocks(model.blocks.len());
-    model.reload_mempool();
+    model.finish_reorg();
     for store in [&model.store, &model.rescan()] {
         let known = store.transaction(&payment.txid()).expect("outgoing transactions are kept");
         assert!(known.is_outgoing());
@@ -442,7 +442,7 @@ fn reorg_to_empty_blocks(model: &mut Model) {
     for _ in 0..2 {
         model.mine(9, 0, false);
     }
-    model.reload_mempool();
+    model.finish_reorg();
 }
 
 /// The store is interrupted after each record and each block.

@@ -42,6 +42,10 @@ struct Model {
     stale: Vec<Block>,
     /// Every transaction that was in a block or in the mempool, parents first.
     seen: Vec<Transaction>,
+    /// The mempool before the current reorg.
+    pool_before_reorg: Option<Vec<Transaction>>,
+    /// The outputs whose spenders the store has requested during that reorg.
+    uncertain: Vec<OutPoint>,
     store: TxStore,
     salt: u32,
 }
@@ -55,6 +59,8 @@ impl Model {
             history: Vec::new(),
             stale: Vec::new(),
             seen: Vec::new(),
+            pool_before_reorg: None,
+            uncertain: Vec::new(),
             store: TxStore::new(BlockHash::ZERO, 0, MATURITY),
             salt: 0,
         }
@@ -148,11 +154,12 @@ impl Model {
 
     /// Disconnects `depth` blocks and returns their transactions to the model mempool.
     fn disconnect_blocks(&mut self, depth: usize) {
+        self.pool_before_reorg.get_or_insert_with(|| self.pool.clone());
         let mut back = Vec::new();
         for _ in 0..depth.min(self.blocks.len()) {
             let height = u32::try_from(self.blocks.len()).expect("the count is small");
             let block = self.blocks.pop().expect("depth is capped at the chain length");
-            self.store.disconnect(&block.header.hash(), height, &block);
+            self.uncertain.extend(self.store.disconnect(&block.header.hash(), height, &block));
             let mut held: Vec<_> = block.transactions.into_iter().skip(1).collect();
             held.append(&mut back);
             back = held;
@@ -161,12 +168,22 @@ impl Model {
         self.pool = back;
     }
 
-    /// Reloads the store's view of the mempool, as the node does after a reorg.
-    fn reload_mempool(&mut self) {
+    /// Ends a reorg as the node does. The store gets the spenders that it has requested, and then
+    /// the changes of the mempool.
+    fn finish_reorg(&mut self) {
         self.clean_pool();
-        self.store.clear_mempool();
+        let before = self.pool_before_reorg.take().expect("a reorg has begun");
+        let uncertain = std::mem::take(&mut self.uncertain);
         for tx in &self.pool {
-            self.store.add_mempool_tx(tx, tx.txid(), 5, &owns);
+            if tx.inputs.iter().any(|input| uncertain.contains(&input.previous_output)) {
+                self.store.add_mempool_tx(tx, tx.txid(), 5, &owns);
+            }
+        }
+        for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
+            self.store.remove_mempool_tx(&gone.txid());
+        }
+        for returned in self.pool.iter().filter(|tx| !before.contains(tx)) {
+            self.store.add_mempool_tx(returned, returned.txid(), 5, &owns);
         }
     }
 
@@ -247,7 +264,7 @@ impl Model {
         for block in target.into_iter().skip(common) {
             self.connect(block);
         }
-        self.reload_mempool();
+        self.finish_reorg();
     }
 
     /// Has a third party rebroadcast an outgoing, possibly abandoned, transaction. The mempool
@@ -462,7 +479,7 @@ proptest! {
                     for more in 0..=depth {
                         model.mine(who(0), random >> more, who(3) == 0);
                     }
-                    model.reload_mempool();
+                    model.finish_reorg();
                 }
                 _ => {
                     if let Some(txid) = naive.known.keys().nth(pick % naive.known.len().max(1)) {

@@ -26,7 +26,7 @@ use std::ops::{RangeFrom, RangeInclusive};
 
 use itertools::{Either, Itertools};
 use quarry_chain::storage::{AnyTable, Order, Table};
-use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
+use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 use quarry_core::util::limits::small_in_unit_tests;
 use rows::{
     AddressRow, CoinRow, Location, MAX_POSITION, OutputRow, Position, RawTxid, TxRow, block_start,
@@ -35,7 +35,7 @@ use rows::{
 use serde::{Deserialize, Serialize};
 use tables::{CoinIndex, Transactions};
 
-use super::transaction::{TxStatus, WalletTx};
+use super::transaction::{TxStatus, WalletTx, reward_height};
 use super::{Change, Total};
 
 /// A bit of a UTXO's kind. It sets coinbase outputs apart, because they may be immature.
@@ -266,16 +266,30 @@ impl Confirmed {
     /// it is stored.
     pub(super) fn update(
         &mut self,
+        tx: &Transaction,
         txid: &Txid,
         change: impl FnOnce(&mut WalletTx),
     ) -> Option<TxStatus> {
-        let before = self.get(txid)?;
+        let before = self.reward_by_height(tx, txid).or_else(|| self.get(txid))?;
         let mut after = before.clone();
         change(&mut after);
         if after != before {
             self.transactions.insert(TxRow::new(&after));
         }
         Some(after.status)
+    }
+
+    /// Finds a reward at the height that it contains. A rescan updates millions of rewards in chain
+    /// order, so these lookups read neighbouring rows. Each lookup by txid would read from the disk,
+    /// once the index has outgrown the block cache.
+    fn reward_by_height(&self, tx: &Transaction, txid: &Txid) -> Option<WalletTx> {
+        let position = block_start(reward_height(tx)?);
+        if position > self.counters.last {
+            return None;
+        }
+        let row = self.transactions.rewards.get(&position)?;
+        let RawTxid(stored_txid) = row.txid;
+        (stored_txid == *txid).then(|| row.transaction())
     }
 
     /// Lists a transaction as missing from the history. Returns `false` if it is not confirmed.
@@ -340,6 +354,8 @@ impl Confirmed {
         if self.counters.transactions == 0 {
             return None;
         }
+        #[cfg(test)]
+        super::tests::TXID_LOOKUPS.with(|lookups| lookups.update(|count| count + 1));
         let by_location = || Some(self.locations.get(txid.as_bytes())?.position());
         self.position_by_output(*txid).or_else(by_location)
     }

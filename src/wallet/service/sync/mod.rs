@@ -11,6 +11,9 @@
 //! append-only file with a record of each wallet transaction. The *journal* is the wallet's file of
 //! outgoing transactions and idempotency keys.
 
+#[cfg(test)]
+mod reorg_tests;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,7 +21,7 @@ use quarry_chain::ChainReader;
 use quarry_chain::events::{
     ChainEvent, Event, EventReader, Lagged, MempoolEvent, Published, RemovalReason,
 };
-use quarry_core::primitives::{BlockHash, Transaction, Txid};
+use quarry_core::primitives::{BlockHash, OutPoint, Transaction, Txid};
 use quarry_core::util::limits::small_in_tests;
 use quarry_core::util::log;
 use quarry_mempool::MempoolTx;
@@ -58,6 +61,8 @@ pub(crate) struct SyncState {
     /// Whether a rescan ran since events were last processed. If so, the store's tip may be below
     /// the blocks that created the inputs of its mempool transactions.
     was_rescanned: bool,
+    /// The reorg that the store has applied, until the store has the mempool's part of it too.
+    reorg: Option<Reorg>,
     discovery: Discovery,
     /// Transactions that may conflict with a block that the store skipped, or that it connected
     /// before it knew them.
@@ -67,6 +72,14 @@ pub(crate) struct SyncState {
     save_failed: Option<Instant>,
     /// The height at which the journal was last searched for settled transactions.
     pruned_at: Option<u32>,
+}
+
+/// The blocks that a store has disconnected, as far as they concern the mempool.
+struct Reorg {
+    /// The height of the lowest block.
+    first_height: u32,
+    /// The outputs that [`TxStore::disconnect`] has returned.
+    outpoints: Vec<OutPoint>,
 }
 
 /// Outcome of processing the pending events.
@@ -179,6 +192,7 @@ impl SyncState {
             events,
             buffered_events: Vec::new(),
             was_rescanned: false,
+            reorg: None,
             discovery,
             unchecked: Vec::new(),
             rebroadcaster: Rebroadcaster::default(),
@@ -265,18 +279,65 @@ impl SyncState {
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
     fn load_mempool(&mut self, context: &WalletContext, wallet: &Wallet) -> Result<(), Error> {
         let transactions = context.mempool.transactions_blocking()?;
-        let owns = self.discovery.owns(wallet);
         self.tx_store.clear_mempool();
+        self.add_mempool_txs(context, wallet, transactions);
+        self.reorg = None;
+        Ok(())
+    }
+
+    fn add_mempool_txs(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        transactions: Vec<MempoolTx>,
+    ) {
+        let owns = self.discovery.owns(wallet);
         for MempoolTx { txid, tx, time } in transactions {
             self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
             trace_in_mempool(context, &mut self.tx_store, &tx, txid);
         }
-        Ok(())
+    }
+
+    /// Applies all pending events. After a reorg, it also waits for those of the mempool.
+    fn process_events(
+        &mut self,
+        context: &WalletContext,
+        wallet: &mut Wallet,
+    ) -> Result<EventOutcome, Error> {
+        match self.apply_events(context, wallet)? {
+            EventOutcome::UpToDate => self.finish_reorg(context, wallet),
+            outcome => Ok(outcome),
+        }
+    }
+
+    /// Applies the mempool's part of a reorg, if there was one. It reads only the transactions that
+    /// the reorg concerns, whatever the size of the mempool.
+    fn finish_reorg(
+        &mut self,
+        context: &WalletContext,
+        wallet: &mut Wallet,
+    ) -> Result<EventOutcome, Error> {
+        let Some(Reorg { first_height, mut outpoints }) = self.reorg.take() else {
+            return Ok(EventOutcome::UpToDate);
+        };
+        // During a long reorg, the mempool can report a spend before the chain reports the block of
+        // its coin. The store has then ignored that spend.
+        outpoints.extend(self.tx_store.outpoints_since(first_height));
+        // The mempool processes the reorg, and publishes its events, before it responds.
+        let spenders = context.mempool.transactions_spending_blocking(outpoints)?;
+        self.add_mempool_txs(context, wallet, spenders);
+
+        let outcome = self.apply_events(context, wallet)?;
+        // Another reorg has followed. Repeating these steps might never end, unlike a reload.
+        if outcome == EventOutcome::UpToDate && self.reorg.is_some() {
+            self.load_mempool(context, wallet)?;
+        }
+        Ok(outcome)
     }
 
     /// Applies all pending chain and mempool events. From the first event of a tip change until its
     /// `TipChanged`, events are buffered, and then applied together.
-    fn process_events(
+    fn apply_events(
         &mut self,
         context: &WalletContext,
         wallet: &mut Wallet,
@@ -292,7 +353,7 @@ impl SyncState {
         drop(view);
 
         let deadline = Instant::now() + TIP_EVENT_TIMEOUT;
-        let mut has_reorg = false;
+        let mut was_out_of_sync = false;
         let mut is_in_sync = true;
         while let Some(event) = self.next_event(awaited_tip.is_some().then_some(deadline)) {
             let Ok(Published { event, .. }) = event else {
@@ -325,10 +386,12 @@ impl SyncState {
             {
                 return Ok(EventOutcome::Incomplete);
             }
-            has_reorg |= self.apply_buffered_events(context, wallet);
+            for event in std::mem::take(&mut self.buffered_events) {
+                self.apply(context, wallet, &event);
+            }
             // After a rescan during a reorg, the store may only match a later tip change.
             is_in_sync = self.has_reached(&view, hash, height);
-            has_reorg |= !is_in_sync;
+            was_out_of_sync |= !is_in_sync;
             // During a download, the events may not end for a long time.
             if self.index.is_checkpoint_due(&mut self.tx_store) {
                 self.save(context, wallet);
@@ -338,22 +401,13 @@ impl SyncState {
             return Ok(EventOutcome::MissedEvents);
         }
 
-        let has_new_tip = self.tx_store.tip() != (old_hash, old_height);
+        let has_moved = self.reorg.is_some() || self.tx_store.tip() != (old_hash, old_height);
         let was_rescanned = std::mem::take(&mut self.was_rescanned);
-        if has_reorg || (was_rescanned && has_new_tip) {
+        if was_out_of_sync || (was_rescanned && has_moved) {
             // The mempool processes the tip change before it responds to this query.
             self.load_mempool(context, wallet)?;
         }
         Ok(EventOutcome::UpToDate)
-    }
-
-    /// Applies the events of one tip change. Returns `true` if they disconnected a block.
-    fn apply_buffered_events(&mut self, context: &WalletContext, wallet: &Wallet) -> bool {
-        let mut has_disconnected = false;
-        for event in std::mem::take(&mut self.buffered_events) {
-            has_disconnected |= self.apply(context, wallet, &event);
-        }
-        has_disconnected
     }
 
     /// Whether the store is at the given block, or ahead of it on the view's chain. A rescan that
@@ -389,8 +443,7 @@ impl SyncState {
         hashes.any(|hash| self.discovery.is_unrevealed(wallet, &hash))
     }
 
-    /// Applies one event. Returns `true` if it disconnected a block.
-    fn apply(&mut self, context: &WalletContext, wallet: &Wallet, event: &Event) -> bool {
+    fn apply(&mut self, context: &WalletContext, wallet: &Wallet, event: &Event) {
         self.rebroadcaster.observe(event, &self.tx_store);
         let owns = self.discovery.owns(wallet);
         match event {
@@ -399,26 +452,26 @@ impl SyncState {
                 if block.block().header.prev_block == self.tx_store.tip_hash() {
                     self.tx_store.connect(block.hash(), *height, block.block(), &owns);
                 }
-                false
             }
             Event::Chain(ChainEvent::Disconnected { hash, height, block }) => {
-                let is_tip = *hash == self.tx_store.tip_hash();
-                if is_tip {
-                    self.tx_store.disconnect(hash, *height, block);
+                if *hash == self.tx_store.tip_hash() {
+                    let outpoints = self.tx_store.disconnect(hash, *height, block);
+                    let reorg = self
+                        .reorg
+                        .get_or_insert(Reorg { first_height: *height, outpoints: Vec::new() });
+                    reorg.first_height = reorg.first_height.min(*height);
+                    reorg.outpoints.extend(outpoints);
                 }
-                is_tip
             }
             Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
                 self.tx_store.add_mempool_tx(tx, *txid, context.now(), &owns);
                 trace_in_mempool(context, &mut self.tx_store, tx, *txid);
-                false
             }
             Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
                 self.tx_store.remove_mempool_tx(txid);
                 if matches!(reason, RemovalReason::Conflict | RemovalReason::Reorg) {
                     self.unchecked.push(*txid);
                 }
-                false
             }
             Event::Chain(
                 ChainEvent::Reorg { .. }
@@ -428,7 +481,7 @@ impl SyncState {
             )
             | Event::Peer(_)
             | Event::BlockSeen(_)
-            | Event::Released(_) => false,
+            | Event::Released(_) => {}
         }
     }
 }
