@@ -27,7 +27,6 @@ from datadir import (
 )
 from nodes import Node, running
 
-REORG_DEPTH = 30_000
 RUNS = 5
 
 
@@ -55,7 +54,7 @@ def measure_without_node(original: Quarry, balance: int) -> None:
         time_commands(quarry, "without a node")
 
 
-def measure(quarry: Quarry, length: int) -> None:
+def measure(quarry: Quarry, length: int, depth: int) -> None:
     miner = quarry.create_wallet()
     quarry.import_blocks("import", miner.blocks(GENESIS, range(1, length + 1)))
     balance = sum(map(miner.subsidy, range(1, length + 1)))
@@ -79,10 +78,10 @@ def measure(quarry: Quarry, length: int) -> None:
         time_commands(quarry, "with a node")
         read_headers(node, length)
         report("peak memory with the wallet", node.peak())
-        lost = sum(map(miner.subsidy, range(length - REORG_DEPTH + 1, length + 1)))
+        lost = sum(map(miner.subsidy, range(length - depth + 1, length + 1)))
         balance -= RUNS * 120 * COIN + lost
-        with timed(f"reorg of {REORG_DEPTH} blocks, until the wallet answers"):
-            reorg(node, length)
+        with timed(f"reorg of {depth} blocks, until the wallet answers"):
+            reorg(node, length, depth)
             check_balance(node, balance)
         with timed("rescan"):
             node.call("rescanblockchain")
@@ -97,13 +96,13 @@ def read_headers(node: Node, length: int) -> None:
         node.batch("getblockheader", [[one] for one in hashes])
 
 
-def reorg(node: Node, length: int) -> None:
-    fork, rival = length - REORG_DEPTH, Miner(OTHER_SCRIPT, HALVING_INTERVAL)
+def reorg(node: Node, length: int, depth: int) -> None:
+    fork, rival = length - depth, Miner(OTHER_SCRIPT, HALVING_INTERVAL)
     branch = rival.blocks(node.call("getblockhash", fork), range(fork + 1, length + 2))
     while blocks := [[block.hex()] for block in itertools.islice(branch, 100)]:
         node.batch("submitblock", blocks)
     tips = [(tip["height"], tip["branchlen"]) for tip in node.call("getchaintips")]
-    if tips != [(length + 1, 0), (length, REORG_DEPTH)]:
+    if tips != [(length + 1, 0), (length, depth)]:
         raise SystemExit(f"the reorg has left these tips: {tips}")
 
 
@@ -123,14 +122,15 @@ def measure_core(binary: str, path: Path, length: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--quarry", required=True)
+    parser.add_argument("--reorg-depth", type=int, default=30_000)
     parser.add_argument("lengths", type=int, nargs="*", default=[300_000, 3_150_000])
     args = parser.parse_args()
-    if min(args.lengths) < 2 * REORG_DEPTH:
-        parser.error(f"a chain needs at least {2 * REORG_DEPTH} blocks")
+    if min(args.lengths) < 2 * args.reorg_depth:
+        parser.error(f"a chain needs at least {2 * args.reorg_depth} blocks")
     for length in args.lengths:
         print(f"{length} blocks")
         with tempfile.TemporaryDirectory() as path:
-            measure(Quarry(args.quarry, Path(path)), length)
+            measure(Quarry(args.quarry, Path(path)), length, args.reorg_depth)
             if length == args.lengths[0] and (bitcoind := os.environ.get("QUARRY_BITCOIND")):
                 measure_core(bitcoind, Path(path), length)
 
