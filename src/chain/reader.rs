@@ -572,10 +572,9 @@ impl ChainReader {
         let Some(record) = self.chainstate().transaction(txid)? else {
             return Ok(None);
         };
-        let Some(tx) = self.store().body_transaction(&record.block, record.index as usize)? else {
+        let Some((tx, height)) = self.store().body_transaction(txid, &record)? else {
             return Ok(None);
         };
-        let height = self.header_info(&record.block).map_or(0, |info| info.height);
         Ok(Some(TxLocation { tx, block: record.block, height, index: record.index }))
     }
 

@@ -56,14 +56,3 @@ pub(super) fn verify<'v>(
     );
     Err(StorageError::corrupt(column, key, reason))
 }
-
-/// Like [`verify`], for an owned buffer.
-pub(super) fn verify_owned(
-    column: &'static str,
-    key: &[u8],
-    mut entry: Vec<u8>,
-) -> Result<Vec<u8>, StorageError> {
-    let length = verify(column, key, &entry)?.len();
-    entry.truncate(length);
-    Ok(entry)
-}

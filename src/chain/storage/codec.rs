@@ -3,6 +3,7 @@
 //! Never used for consensus bytes or for anything that a peer sends.
 
 use bincode::config::{Configuration, standard};
+use bincode::error::DecodeError;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::error::StorageError;
@@ -29,7 +30,26 @@ pub(super) fn decode<T: DeserializeOwned>(
     key: &[u8],
     bytes: &[u8],
 ) -> Result<T, StorageError> {
-    match bincode::serde::decode_from_slice(bytes, CONFIG) {
+    whole_record(column, key, bytes, bincode::serde::decode_from_slice(bytes, CONFIG))
+}
+
+/// Like [`decode`], but without `serde`, which reads a byte array one byte at a time.
+pub(super) fn decode_fields<T: bincode::Decode<()>>(
+    column: &'static str,
+    key: &[u8],
+    bytes: &[u8],
+) -> Result<T, StorageError> {
+    whole_record(column, key, bytes, bincode::decode_from_slice(bytes, CONFIG))
+}
+
+/// Returns the `decoded` record if it has used all of `bytes`.
+fn whole_record<T>(
+    column: &'static str,
+    key: &[u8],
+    bytes: &[u8],
+    decoded: Result<(T, usize), DecodeError>,
+) -> Result<T, StorageError> {
+    match decoded {
         Ok((record, used)) if used == bytes.len() => Ok(record),
         Ok((_, used)) => {
             let reason = format!("{} trailing bytes after the record", bytes.len() - used);

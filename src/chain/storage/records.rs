@@ -4,7 +4,8 @@
 //! replaces what the index would otherwise derive from the header's ancestors.
 
 use quarry_core::primitives::{
-    BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, CompactTarget, Decode, Work,
+    Amount, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, CompactTarget, Decode, PubkeyHash,
+    Work,
 };
 use serde::{Deserialize, Serialize};
 
@@ -176,6 +177,15 @@ pub(super) fn encode_coin(coin: &Coin, out: &mut Vec<u8>) {
     codec::encode_into(&coin.value, out);
     out.extend_from_slice(coin.pubkey_hash.as_bytes());
     codec::encode_into(&(coin.height, coin.is_coinbase), out);
+}
+
+/// Decodes a value of the `coins` column family. Like [`encode_coin`], it is faster than `serde`.
+pub(super) fn decode_coin(key: &[u8], bytes: &[u8]) -> Result<Coin, StorageError> {
+    let (units, pubkey_hash, height, is_coinbase) =
+        codec::decode_fields(column::COINS, key, bytes)?;
+    let value = Amount::from_units(units)
+        .map_err(|error| StorageError::corrupt(column::COINS, key, error.to_string()))?;
+    Ok(Coin { value, pubkey_hash: PubkeyHash::from_bytes(pubkey_hash), height, is_coinbase })
 }
 
 /// Returns the same bytes as `codec::encode`, using [`encode_coin`].

@@ -214,7 +214,7 @@ fn rewriting_hints_changes_nothing_else() {
 }
 
 #[test]
-fn coins_are_encoded_as_serde_encodes_them() {
+fn coins_are_encoded_and_decoded_as_serde_does() {
     // The numbers cover every length of a variable-length integer.
     let spent = (0..300_u32).map(|number| Coin {
         value: Amount::from_units(1 << (number % 50)).unwrap(),
@@ -225,6 +225,25 @@ fn coins_are_encoded_as_serde_encodes_them() {
     let spent = spent.collect();
     for undo in [BlockUndo::default(), BlockUndo { spent }] {
         assert_eq!(super::records::encode_undo(&undo), super::codec::encode(&undo));
+        for coin in undo.spent {
+            assert_eq!(
+                super::records::decode_coin(&[], &super::codec::encode(&coin)).unwrap(),
+                coin
+            );
+        }
+    }
+}
+
+#[test]
+fn malformed_coin_is_rejected() {
+    let encode = |units: u64, flag: u8| super::codec::encode(&(units, [3_u8; 20], 9_u32, flag));
+    let valid = encode(7, 1);
+    super::records::decode_coin(&[], &valid).unwrap();
+    let short = valid[..valid.len() - 1].to_vec();
+    let long = [&valid[..], &[0]].concat();
+    for bytes in [encode(u64::MAX, 1), encode(7, 2), short, long] {
+        let error = super::records::decode_coin(&[], &bytes).unwrap_err();
+        assert_eq!(corrupt_column(&error), column::COINS);
     }
 }
 

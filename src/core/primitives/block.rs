@@ -115,15 +115,11 @@ impl Block {
     /// not checked.
     pub fn transaction_at(bytes: &[u8], index: usize) -> Result<Option<Transaction>, DecodeError> {
         let mut reader = Reader::new(bytes);
-        reader.take(HEADER_LEN)?;
-        let count = reader.count::<Transaction>()?;
+        let count = skip_to_transactions(&mut reader)?;
         if index >= count {
             return Ok(None);
         }
-        for _ in 0..index {
-            Transaction::skip(&mut reader)?;
-        }
-        Transaction::decode(&mut reader).map(Some)
+        decode_after(&mut reader, index).map(Some)
     }
 
     /// Computes the merkle root, and whether the tree is mutated by duplicate transactions
@@ -138,42 +134,67 @@ impl Block {
     }
 }
 
-/// A serialized block that caches the offsets of the transactions it has skipped. Reading several
-/// transactions from it is faster than calling [`Block::transaction_at`] for each.
+/// Where the transactions of a serialized block start. Unlike [`Block::transaction_at`], a lookup
+/// with it takes the same time anywhere in the block.
 #[derive(Debug)]
-pub struct RawBlock {
-    bytes: Vec<u8>,
+pub struct TxOffsets {
     transaction_count: usize,
-    /// The byte offset of each transaction that has been located so far, in block order. It always
-    /// contains that of the first transaction.
-    starts: Vec<usize>,
+    /// The byte offset of the first transaction in each group of [`Self::GROUP_LEN`].
+    group_starts: Vec<usize>,
 }
 
-impl RawBlock {
-    /// Wraps a serialized block. Only the transaction count is decoded, so an error in a
-    /// transaction shows up when that transaction is read or skipped.
-    pub fn new(bytes: Vec<u8>) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(&bytes);
-        reader.take(HEADER_LEN)?;
-        let transaction_count = reader.count::<Transaction>()?;
-        let starts = vec![bytes.len() - reader.remaining()];
-        Ok(Self { bytes, transaction_count, starts })
+impl TxOffsets {
+    /// Transactions per recorded offset. More save memory, but a lookup must skip more of them.
+    const GROUP_LEN: usize = 16;
+
+    /// Locates the transactions in a serialized block.
+    ///
+    /// # Errors
+    /// Returns a [`DecodeError`] if a length in the block is malformed.
+    pub fn of(block: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(block);
+        let transaction_count = skip_to_transactions(&mut reader)?;
+        let mut group_starts = Vec::with_capacity(transaction_count.div_ceil(Self::GROUP_LEN));
+        for index in 0..transaction_count {
+            if index % Self::GROUP_LEN == 0 {
+                group_starts.push(block.len() - reader.remaining());
+            }
+            Transaction::skip(&mut reader)?;
+        }
+        Ok(Self { transaction_count, group_starts })
     }
 
-    /// Deserializes the transaction at `index`, or returns `None` if `index` is out of range.
-    pub fn transaction(&mut self, index: usize) -> Result<Option<Transaction>, DecodeError> {
+    /// Deserializes the transaction at `index` in the block that was passed to [`Self::of`], or
+    /// returns `None` if `index` is out of range.
+    ///
+    /// # Errors
+    /// As [`Decode::decode`].
+    pub fn transaction(
+        &self,
+        block: &[u8],
+        index: usize,
+    ) -> Result<Option<Transaction>, DecodeError> {
         if index >= self.transaction_count {
             return Ok(None);
         }
-        let nearest = index.min(self.starts.len() - 1);
-        let mut reader = Reader::new(&self.bytes[self.starts[nearest]..]);
-        self.starts.reserve(index - nearest);
-        for _ in nearest..index {
-            Transaction::skip(&mut reader)?;
-            self.starts.push(self.bytes.len() - reader.remaining());
-        }
-        Transaction::decode(&mut reader).map(Some)
+        let mut reader = Reader::new(block);
+        reader.take(self.group_starts[index / Self::GROUP_LEN])?;
+        decode_after(&mut reader, index % Self::GROUP_LEN).map(Some)
     }
+}
+
+/// Advances `reader` from the start of a block to its first transaction, and returns their number.
+fn skip_to_transactions(reader: &mut Reader<'_>) -> Result<usize, DecodeError> {
+    reader.take(HEADER_LEN)?;
+    reader.count::<Transaction>()
+}
+
+/// Skips `skipped` transactions, and deserializes the next one.
+fn decode_after(reader: &mut Reader<'_>, skipped: usize) -> Result<Transaction, DecodeError> {
+    for _ in 0..skipped {
+        Transaction::skip(reader)?;
+    }
+    Transaction::decode(reader)
 }
 
 /// Computes the double SHA-256 of each serialized transaction.
@@ -223,12 +244,12 @@ mod tests {
     }
 
     proptest! {
-        /// `transaction_at` returns the block's transaction, and truncated input never yields a
-        /// wrong one or a panic.
+        /// `transaction_at` and `TxOffsets` return the block's transaction, and truncated input
+        /// never yields a wrong one or a panic.
         #[test]
         fn transaction_at_matches_the_full_block(
-            sizes in prop::collection::vec((1..4_usize, 0..4_usize, 0..600_usize), 0..6),
-            cut in 0..4_000_usize,
+            sizes in prop::collection::vec((1..4_usize, 0..4_usize, 0..600_usize), 0..40),
+            cut in any::<prop::sample::Index>(),
         ) {
             let all = sizes.iter().map(|(inputs, outputs, script)| transaction(*inputs, *outputs, *script));
             let block = Block {
@@ -236,18 +257,16 @@ mod tests {
                 transactions: all.collect(),
             };
             let bytes = block.to_bytes();
-            for (index, tx) in block.transactions.iter().enumerate() {
-                prop_assert_eq!(Block::transaction_at(&bytes, index), Ok(Some(tx.clone())));
-                let short = &bytes[..cut.min(bytes.len())];
-                if let Ok(Some(found)) = Block::transaction_at(short, index) {
-                    prop_assert_eq!(&found, tx);
+            let short = &bytes[..cut.index(bytes.len())];
+            let offsets = TxOffsets::of(&bytes).unwrap();
+            prop_assert!(TxOffsets::of(short).is_err());
+            for index in 0..=sizes.len() {
+                let expected = Ok(block.transactions.get(index).cloned());
+                prop_assert_eq!(&Block::transaction_at(&bytes, index), &expected);
+                prop_assert_eq!(&offsets.transaction(&bytes, index), &expected);
+                for found in [Block::transaction_at(short, index), offsets.transaction(short, index)] {
+                    prop_assert!(found.is_err() || found == expected);
                 }
-            }
-            prop_assert_eq!(Block::transaction_at(&bytes, sizes.len()), Ok(None));
-            let mut raw = RawBlock::new(bytes).unwrap();
-            let count = sizes.len();
-            for index in [count / 2].into_iter().chain(0..=count).chain((0..count).rev()) {
-                prop_assert_eq!(raw.transaction(index), Ok(block.transactions.get(index).cloned()));
             }
         }
     }

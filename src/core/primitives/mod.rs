@@ -22,7 +22,7 @@ mod target;
 mod transaction;
 
 pub use amount::{Amount, AmountError, COIN, MAX_MONEY, UncheckedAmount};
-pub use block::{Block, BlockHeader, HEADER_LEN, RawBlock};
+pub use block::{Block, BlockHeader, HEADER_LEN, TxOffsets};
 pub use clock::unix_now;
 pub use codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 pub use coin::{BlockUndo, Coin, UtxoDiff, UtxoView, coins_of};

@@ -16,9 +16,21 @@ const P2PKH_SUFFIX: [u8; 2] = [OP_EQUALVERIFY, OP_CHECKSIG];
 pub struct Script(Vec<u8>);
 
 impl Script {
+    /// Length of a P2PKH script in bytes.
+    pub const P2PKH_LEN: usize = P2PKH_PREFIX.len() + size_of::<PubkeyHash>() + P2PKH_SUFFIX.len();
+
     /// Builds the P2PKH script `76a914<20-byte hash>88ac`.
     pub fn p2pkh(hash: &PubkeyHash) -> Self {
-        Self([&P2PKH_PREFIX[..], hash.as_bytes(), &P2PKH_SUFFIX].concat())
+        let mut bytes = Vec::with_capacity(Self::P2PKH_LEN);
+        Self::append_p2pkh(hash, &mut bytes);
+        Self(bytes)
+    }
+
+    /// Appends the bytes of [`Script::p2pkh`] to `out`, without a length prefix.
+    pub fn append_p2pkh(hash: &PubkeyHash, out: &mut Vec<u8>) {
+        out.extend_from_slice(&P2PKH_PREFIX);
+        out.extend_from_slice(hash.as_bytes());
+        out.extend_from_slice(&P2PKH_SUFFIX);
     }
 
     /// Returns the key hash if the script exactly matches the [`Script::p2pkh`] template.

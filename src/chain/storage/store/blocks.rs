@@ -1,30 +1,19 @@
-//! Reads of single blocks: their headers, bodies, transactions, undo data and signature hints.
+//! Reads of single blocks: their headers, bodies, undo data and signature hints.
 
-use quarry_core::primitives::{Block, BlockHash, BlockUndo, Decode, RawBlock, Transaction, Txid};
-use quarry_core::util::sync::lock;
+use quarry_core::primitives::{Block, BlockHash, BlockUndo, Decode, Txid};
 use rocksdb::{IteratorMode, PrefixRange};
 
 use super::{Durability, Store};
 use crate::storage::codec;
 use crate::storage::error::StorageError;
 use crate::storage::keys::{self, column};
-use crate::storage::records::{HeaderRecord, TransactionRecord, decode_header};
+use crate::storage::records::{HeaderRecord, decode_header};
 
 /// A decoded block with its txids and its serialized size.
 pub(crate) struct HashedBody {
     pub block: Block,
     pub txids: Vec<Txid>,
     pub encoded_len: usize,
-}
-
-/// The block in which a transaction was last looked up. Indexers read a block's transactions one
-/// after another.
-pub(super) struct LastBody {
-    hash: BlockHash,
-    /// The serialized block. It is cached only from the second consecutive lookup on, because
-    /// caching would slow down random lookups. The hash determines the body, so it never becomes
-    /// stale.
-    body: Option<RawBlock>,
 }
 
 impl Store {
@@ -131,51 +120,6 @@ impl Store {
         let (block, txids) = Block::from_bytes_hashed(&bytes)
             .map_err(|error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error))?;
         Ok(Some(HashedBody { block, txids, encoded_len: bytes.len() }))
-    }
-
-    /// Reads the transaction at `index` in a block. `None` if the block or index does not exist.
-    ///
-    /// # Errors
-    /// Fails on an I/O error or a corrupt record.
-    pub(crate) fn body_transaction(
-        &self,
-        hash: &BlockHash,
-        index: usize,
-    ) -> Result<Option<Transaction>, StorageError> {
-        let undecodable =
-            |error| StorageError::undecodable(column::BODIES, hash.as_bytes(), &error);
-
-        // The first lookup in a block only records its hash. The second caches its body, and
-        // further ones use that.
-        let mut last_body = lock(&self.last_body);
-        let is_repeated = last_body.as_ref().is_some_and(|last| last.hash == *hash);
-        if is_repeated && let Some(LastBody { body: Some(body), .. }) = &mut *last_body {
-            return body.transaction(index).map_err(undecodable);
-        }
-        *last_body = Some(LastBody { hash: *hash, body: None });
-        drop(last_body);
-
-        let Some(bytes) = self.raw_body(hash)? else {
-            return Ok(None);
-        };
-        if !is_repeated {
-            return Block::transaction_at(&bytes, index).map_err(undecodable);
-        }
-        let mut body = RawBlock::new(bytes).map_err(undecodable)?;
-        let transaction = body.transaction(index).map_err(undecodable);
-        *lock(&self.last_body) = Some(LastBody { hash: *hash, body: Some(body) });
-        transaction
-    }
-
-    /// Looks up the location of a confirmed transaction.
-    ///
-    /// # Errors
-    /// Fails on an I/O error or a corrupt record.
-    pub fn transaction(&self, txid: &Txid) -> Result<Option<TransactionRecord>, StorageError> {
-        let malformed = || StorageError::malformed(column::TRANSACTIONS, txid.as_bytes());
-        self.get(column::TRANSACTIONS, txid.as_bytes())?
-            .map(|entry| TransactionRecord::parse(&entry).ok_or_else(malformed))
-            .transpose()
     }
 
     /// Reads the undo data of an active-chain block.

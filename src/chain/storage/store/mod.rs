@@ -9,31 +9,33 @@ mod checkpoint;
 mod compare;
 mod repair;
 mod snapshot;
+mod transactions;
 
 use std::collections::HashMap;
+use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 
 pub(crate) use active_blocks::StoredBlock;
 pub(crate) use addresses::HistoryEntry;
-use blocks::LastBody;
 pub(crate) use compare::Difference;
 use quarry_core::os::files::needs_sync;
 use quarry_core::primitives::{ChainId, Coin, CoinStats, OutPoint};
 use quarry_core::util::log;
 pub(crate) use repair::Scan;
 use rocksdb::{
-    BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, FlushOptions, IterateBounds,
-    IteratorMode, ReadOptions, WriteBatch, WriteOptions, properties,
+    BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, DBPinnableSlice, DBRawIterator,
+    Direction, FlushOptions, IterateBounds, IteratorMode, ReadOptions, WriteBatch, WriteOptions,
+    properties,
 };
+use transactions::RecentBlocks;
 
 use super::batch::Batch;
 use super::checksum;
-use super::codec;
 use super::error::StorageError;
 use super::keys::{self, column, meta};
 use super::options::{WriteBuffers, column_descriptors, database_options, shared_cache};
-use super::records::decode_stats;
+use super::records::{decode_coin, decode_stats};
 
 /// Version of the database schema described in the [`storage`](crate::storage) documentation.
 pub(crate) const SCHEMA_VERSION: u32 = 5;
@@ -78,7 +80,7 @@ pub struct Store {
     /// Whether the write-ahead log is ever fsynced. False for the database of an ephemeral node.
     needs_sync: bool,
     /// The cache of [`Store::body_transaction`].
-    last_body: Mutex<Option<LastBody>>,
+    recent_blocks: Mutex<RecentBlocks>,
 }
 
 impl Store {
@@ -109,7 +111,7 @@ impl Store {
             write_buffers: None,
             read_failure: OnceLock::new(),
             needs_sync: true,
-            last_body: Mutex::default(),
+            recent_blocks: Mutex::default(),
         }
     }
 
@@ -231,10 +233,18 @@ impl Store {
 
     /// Reads a value, and verifies and strips its checksum.
     fn get(&self, column: &'static str, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        self.db
-            .get_cf_opt(self.column(column), key, &self.read_options())?
-            .map(|entry| checksum::verify_owned(column, key, entry))
+        self.get_unverified(column, key)?
+            .map(|entry| checksum::verify(column, key, &entry).map(<[u8]>::to_vec))
             .transpose()
+    }
+
+    /// Reads a value with its checksum, and does not copy it out of the block cache.
+    fn get_unverified(
+        &self,
+        column: &'static str,
+        key: &[u8],
+    ) -> Result<Option<DBPinnableSlice<'_>>, StorageError> {
+        Ok(self.db.get_pinned_cf_opt(self.column(column), key, &self.read_options())?)
     }
 
     /// An empty batch.
@@ -312,7 +322,7 @@ impl Store {
                 continue;
             };
             let value = checksum::verify(column::COINS, key, &entry)?;
-            coins.push(Some(codec::decode(column::COINS, key, value)?));
+            coins.push(Some(decode_coin(key, value)?));
         }
         Ok(coins)
     }
@@ -327,16 +337,16 @@ impl Store {
         &self,
         snapshot: Self,
     ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
-        let entries =
-            self.entries_with(column::COINS, snapshot.read_options(), IteratorMode::Start);
-        entries.map(move |entry| {
+        let mut options = snapshot.read_options();
+        // A scan of the whole set would evict everything else from the block cache.
+        options.fill_cache(false);
+        self.map_entries(column::COINS, options, IteratorMode::Start, move |key, value| {
             // The closure owns the snapshot, which must outlive the RocksDB iterator.
             let _snapshot = &snapshot;
-            let (key, value) = entry?;
-            let outpoint = keys::parse_outpoint(&key).ok_or_else(|| {
-                StorageError::corrupt(column::COINS, &key, "not an outpoint".into())
+            let outpoint = keys::parse_outpoint(key).ok_or_else(|| {
+                StorageError::corrupt(column::COINS, key, "not an outpoint".into())
             })?;
-            Ok((outpoint, codec::decode(column::COINS, &key, &value)?))
+            Ok((outpoint, decode_coin(key, value)?))
         })
     }
 
@@ -378,19 +388,35 @@ impl Store {
     ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s, B> {
         let mut options = self.read_options();
         options.set_iterate_range(keys);
-        self.entries_with(column, options, start)
+        self.map_entries(column, options, start, |key, value| Ok((key.into(), value.to_vec())))
     }
 
-    fn entries_with<'s>(
+    /// Iterates over the results of `parse`, which borrows each key and its verified value from
+    /// RocksDB. The iteration continues after a corrupt entry, and ends after an error of RocksDB.
+    fn map_entries<'s, T, P: Fn(&[u8], &[u8]) -> Result<T, StorageError>>(
         &'s self,
         column: &'static str,
         options: ReadOptions,
         start: IteratorMode<'_>,
-    ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s> {
-        self.db.iterator_cf_opt(self.column(column), options, start).map(move |entry| {
-            let (key, entry) = entry?;
-            let value = checksum::verify_owned(column, &key, entry.into_vec())?;
-            Ok((key, value))
+        parse: P,
+    ) -> impl Iterator<Item = Result<T, StorageError>> + use<'s, T, P> {
+        let is_reverse =
+            matches!(start, IteratorMode::End | IteratorMode::From(_, Direction::Reverse));
+        let mut cursor: Option<DBRawIterator<'s>> =
+            Some(self.db.iterator_cf_opt(self.column(column), options, start).into());
+        iter::from_fn(move || {
+            let entries = cursor.as_mut()?;
+            let Some((key, entry)) = entries.item() else {
+                let error = cursor.take()?.status().err()?;
+                return Some(Err(error.into()));
+            };
+            let parsed = checksum::verify(column, key, entry).and_then(|value| parse(key, value));
+            if is_reverse {
+                entries.prev();
+            } else {
+                entries.next();
+            }
+            Some(parsed)
         })
     }
 

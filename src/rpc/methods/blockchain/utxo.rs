@@ -19,6 +19,10 @@ use crate::schema::method::{
     AnyMethod, Call, DefaultValue, Kind, Method, RpcResult, optional, required,
 };
 
+/// Coins that `gettxoutsetinfo` reads between two checks for cancellation, each of which locks a
+/// mutex. With `muhash`, they take a few milliseconds.
+const COINS_PER_CANCELLATION_CHECK: usize = 256;
+
 pub(crate) static METHODS: &[&AnyMethod] =
     &[&GETTXOUT, &GETTXOUTPROOF, &GETTXOUTSETINFO, &VERIFYTXOUTPROOF];
 
@@ -160,8 +164,10 @@ fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult<GetTxOutSetInfo> {
     let view = call.context.view();
     let (stats, coins) = db_read(view.all_coins())?;
     let mut digest = SetDigest::new(hash);
-    for coin in coins {
-        call.check_cancelled()?;
+    for (index, coin) in coins.enumerate() {
+        if index % COINS_PER_CANCELLATION_CHECK == 0 {
+            call.check_cancelled()?;
+        }
         let (outpoint, coin) = db_read(coin)?;
         digest.add(&outpoint, &coin);
     }

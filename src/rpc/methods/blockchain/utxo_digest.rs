@@ -1,7 +1,7 @@
 //! UTXO set hashes and totals for `gettxoutsetinfo` (Bitcoin Core, `kernel/coinstats.cpp`).
 
 use quarry_core::primitives::{
-    BlockHash, Coin, Encode, MuHash, OutPoint, Script, TxOut, Txid, sha256,
+    BlockHash, Coin, Encode, MuHash, OutPoint, Script, Txid, sha256, write_compact_size,
 };
 use sha2::{Digest, Sha256};
 
@@ -30,21 +30,23 @@ impl SetHash {
         }
     }
 
-    fn add(&mut self, outpoint: &OutPoint, coin: &Coin, script_pubkey: Script) {
-        let encoded = || {
-            let mut bytes = outpoint.to_bytes();
-            let height_and_coinbase = (coin.height << 1) | u32::from(coin.is_coinbase);
-            height_and_coinbase.encode(&mut bytes);
-            let output = TxOut { value: coin.value.into(), script_pubkey };
-            output.encode(&mut bytes);
-            bytes
-        };
+    fn add(&mut self, encoded_coin: &[u8]) {
         match self {
-            Self::Serialized(hash) => hash.update(encoded()),
-            Self::MuHash(hash) => hash.insert(&encoded()),
+            Self::Serialized(hash) => hash.update(encoded_coin),
+            Self::MuHash(hash) => hash.insert(encoded_coin),
             Self::None => {}
         }
     }
+}
+
+/// Appends the bytes that are hashed for a coin (Bitcoin Core, `TxOutSer`).
+fn encode_coin(outpoint: &OutPoint, coin: &Coin, out: &mut Vec<u8>) {
+    outpoint.encode(out);
+    let height_and_coinbase = (coin.height << 1) | u32::from(coin.is_coinbase);
+    height_and_coinbase.encode(out);
+    coin.value.units().encode(out);
+    write_compact_size(Script::P2PKH_LEN, out);
+    Script::append_p2pkh(&coin.pubkey_hash, out);
 }
 
 /// The finished hashes, of which only the requested one is set. Their type is `BlockHash` only so
@@ -57,6 +59,8 @@ pub(crate) struct FinishedHashes {
 /// Accumulates the hash and totals. Coins must be added in outpoint order.
 pub(crate) struct SetDigest {
     hash: SetHash,
+    /// The buffer in which each coin is serialized.
+    encoded_coin: Vec<u8>,
     /// The txid of the previous coin. The coins of a transaction are adjacent in outpoint order.
     last_txid: Option<Txid>,
     /// Database-independent size of the UTXO set.
@@ -67,17 +71,19 @@ pub(crate) struct SetDigest {
 
 impl SetDigest {
     pub(crate) const fn new(hash: SetHash) -> Self {
-        Self { hash, last_txid: None, bogosize: 0, transactions: 0 }
+        Self { hash, encoded_coin: Vec::new(), last_txid: None, bogosize: 0, transactions: 0 }
     }
 
     pub(crate) fn add(&mut self, outpoint: &OutPoint, coin: &Coin) {
-        let script_pubkey = Script::p2pkh(&coin.pubkey_hash);
-        self.bogosize += BOGO_OVERHEAD + script_pubkey.len() as u64;
+        self.bogosize += BOGO_OVERHEAD + Script::P2PKH_LEN as u64;
         if self.last_txid != Some(outpoint.txid) {
             self.transactions += 1;
         }
         self.last_txid = Some(outpoint.txid);
-        self.hash.add(outpoint, coin, script_pubkey);
+
+        self.encoded_coin.clear();
+        encode_coin(outpoint, coin, &mut self.encoded_coin);
+        self.hash.add(&self.encoded_coin);
     }
 
     pub(crate) fn finish(self) -> FinishedHashes {
