@@ -3,15 +3,16 @@
 
 use std::sync::Arc;
 
-use quarry_core::primitives::Encode;
-use quarry_core::primitives::{BlockHash, ChainId, ShortId, Work};
+use prost::encoding;
+use quarry_core::primitives::{Block, BlockHash, ChainId, Decode, Encode, ShortId, Work};
 use quarry_network::wire::limits::{
     MAX_ADDRESSES, MAX_AGENT, MAX_BATCH_TRANSACTIONS, MAX_BLOCK_TRANSACTIONS, MAX_BLOCKS,
     MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK, MAX_HEADERS, MAX_LOCATOR, MAX_MEMPOOL_PAGE_TRANSACTIONS,
+    MAX_RANGE_BLOCKS, MAX_RANGE_INFLATED_BYTES,
 };
 use quarry_network::wire::{
-    BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, HintedBlock, HintedBlocks,
-    MempoolPage, MempoolRequest, PeerAddress, Protocol, Request, Response, Status,
+    BlockGossip, BlockRange, BlockTransactionsRequest, CompactBlock, HeadersRequest, HintedBlock,
+    HintedBlocks, MempoolPage, MempoolRequest, PeerAddress, Protocol, Request, Response, Status,
     decode_transaction_batch, encode_transaction_batch,
 };
 
@@ -29,7 +30,7 @@ pub fn run(data: &[u8]) {
     let Some((choice, bytes)) = data.split_first() else {
         return;
     };
-    match choice % 15 {
+    match choice % 16 {
         0 => request(Protocol::Status, bytes),
         1 => request(Protocol::Headers, bytes),
         2 => request(Protocol::Blocks, bytes),
@@ -44,7 +45,8 @@ pub fn run(data: &[u8]) {
         11 => response(Protocol::Addresses, bytes),
         12 => request(Protocol::Mempool, bytes),
         13 => response(Protocol::Mempool, bytes),
-        _ => hinted_blocks(bytes),
+        14 => hinted_blocks(bytes),
+        _ => inflated_range(bytes),
     }
 }
 
@@ -83,6 +85,7 @@ fn response(protocol: Protocol, bytes: &[u8]) {
     match &response {
         Response::Status(status) => check_status(status),
         Response::Headers(headers) => assert!(headers.len() <= MAX_HEADERS),
+        Response::BlockRange(range) => check_range(range),
         Response::RawBlocks(blocks) => assert!(blocks.len() <= MAX_BLOCKS),
         Response::HintedBlocks(_) | Response::EncodedBlocks(_) => {
             panic!("version 1 has no such response")
@@ -98,6 +101,37 @@ fn response(protocol: Protocol, bytes: &[u8]) {
     let again = Response::decode(protocol, &ours).expect("an encoded value decodes");
     assert_eq!(format!("{again:?}"), format!("{response:?}"));
     assert_eq!(again.encode(protocol), ours);
+}
+
+/// Takes `bytes` as the inflated form of a range, because few mutations of a deflate stream survive.
+fn inflated_range(bytes: &[u8]) {
+    let length = u16::try_from(bytes.len()).unwrap_or(u16::MAX);
+    // One final, stored deflate block.
+    let header = [&[1][..], &length.to_le_bytes(), &(!length).to_le_bytes()].concat();
+    let deflated = [&header, &bytes[..usize::from(length)]].concat();
+    let mut range = Vec::new();
+    encoding::bytes::encode(1, &vec![0; 32], &mut range);
+    encoding::bytes::encode(2, &deflated, &mut range);
+    encoding::uint64::encode(3, &u64::from(length), &mut range);
+    let mut message = Vec::new();
+    encoding::bytes::encode(3, &range, &mut message);
+    response(Protocol::Headers, &message);
+}
+
+/// A range is bounded by its inflated size, and its blocks form a chain that packs to itself.
+fn check_range(range: &BlockRange) {
+    let unpacked = bounded("range", MAX_RANGE_INFLATED_BYTES, FACTOR, FIXED, || range.unpack());
+    let Ok(blocks) = unpacked else {
+        return;
+    };
+    assert!((1..=MAX_RANGE_BLOCKS).contains(&blocks.len()));
+    let decode = |hinted: &HintedBlock| Block::from_bytes(&hinted.block).expect("a block decodes");
+    let decoded: Vec<Block> = blocks.iter().map(decode).collect();
+    assert!(decoded.windows(2).all(|pair| pair[1].header.prev_block == pair[0].hash()));
+    assert!(decoded.iter().all(|block| block.header.merkle_root == block.compute_merkle_root().0));
+    if let Some(ours) = BlockRange::pack(blocks.iter().cloned(), blocks.len()) {
+        assert!(blocks.starts_with(&ours.unpack().expect("a packed range unpacks")));
+    }
 }
 
 fn hinted_blocks(bytes: &[u8]) {
@@ -161,7 +195,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         is_optional: false,
     };
     let headers = blocks.iter().map(|block| block.header).collect();
-    let locator = HeadersRequest { locator: hashes.clone(), stop: hashes[0] };
+    let locator = HeadersRequest { locator: hashes.clone(), stop: hashes[0], with_blocks: false };
     let raw = blocks.iter().take(2).map(Encode::to_bytes).collect();
     let mut large = blocks[0].clone();
     let script = vec![0; MAX_GOSSIP_BLOCK];
@@ -181,7 +215,17 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         is_unmetered: true,
         compact: None,
     };
+    let with_hints = |block: &Block| HintedBlock { block: block.to_bytes(), hints: vec![9; 32] };
+    let range = BlockRange::pack(blocks.iter().map(with_hints), blocks.len());
+    let range = Response::BlockRange(range.expect("the sample blocks are small"));
+    // One entry with a time step, and the transactions of a block.
+    let mut entry = vec![0x18, 20];
+    encoding::bytes::encode(5, &blocks[0].to_bytes().split_off(80), &mut entry);
+    let mut entries = Vec::new();
+    encoding::bytes::encode(1, &entry, &mut entries);
     let mut seeds = vec![
+        ("answer-range", 4, range.encode(Protocol::Headers)),
+        ("inflated-range", 15, entries.repeat(2)),
         ("answer-hinted-blocks", 14, hinted.into_pieces().concat()),
         ("request-status", 0, Request::Status(status.clone()).encode()),
         ("request-headers", 1, Request::Headers(locator).encode()),

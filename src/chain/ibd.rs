@@ -74,6 +74,9 @@ struct Segment {
     /// Sum of the coins that each block spends or creates.
     coins: usize,
     blocks: Vec<Staged>,
+    /// The event for the last of these blocks that has become the best header. An event for each
+    /// would wake all subscribers for every block.
+    headers_advanced: Option<ChainEvent>,
 }
 
 /// A segment's write batch, and the UTXO set statistics after it. The batch lacks only the
@@ -256,7 +259,7 @@ impl<'s> IbdPipeline<'s> {
         drop(block_index);
 
         if is_new {
-            self.insert_header(engine, &checked, &record);
+            self.insert_header(&checked, &record);
         }
         let record = HeaderRecord { tx_count: u32::try_from(checked.txids().len()).ok(), ..record };
         self.open.push(Staged { block, checked, record, undo, scripts, reply }, &diff);
@@ -304,7 +307,7 @@ impl<'s> IbdPipeline<'s> {
     }
 
     /// Adds a header to the block index, as if it had been submitted without its body.
-    fn insert_header(&self, engine: &Engine, checked: &CheckedBlock, record: &HeaderRecord) {
+    fn insert_header(&mut self, checked: &CheckedBlock, record: &HeaderRecord) {
         let header_only = HeaderRecord {
             state: BodyState::HeaderOnly,
             received: None,
@@ -312,7 +315,7 @@ impl<'s> IbdPipeline<'s> {
             ..*record
         };
         if let Some(event) = self.shared.insert_header(checked.hash(), header_only) {
-            engine.publish(event);
+            self.open.headers_advanced = Some(event);
         }
     }
 
@@ -330,6 +333,9 @@ impl<'s> IbdPipeline<'s> {
     fn advance(&mut self, engine: &mut Engine, now: u64) -> Result<(), StorageError> {
         let shared = self.shared;
         let mut open = std::mem::take(&mut self.open);
+        if let Some(event) = open.headers_advanced.take() {
+            engine.publish(event);
+        }
         let mut encoded_open = None;
         if let Some((mut full, encoded_full)) = self.full.take() {
             let batch = open.empty_batch(shared);

@@ -301,6 +301,16 @@ impl ChainReader {
         locator
     }
 
+    /// The height that follows the first `locator` hash on the active chain.
+    pub fn height_after(&self, locator: &[BlockHash]) -> u32 {
+        let fork_point = locator
+            .iter()
+            .filter_map(|hash| self.header_info(hash))
+            .find(|info| info.in_active_chain);
+        // Without a common block, start after the genesis block, which every peer has.
+        fork_point.map_or(1, |info| info.height + 1)
+    }
+
     /// Serves a headers request: up to `max` active-chain headers after the first `locator` hash on
     /// the active chain, up to and including `stop`.
     pub fn headers_after(
@@ -311,12 +321,7 @@ impl ChainReader {
     ) -> Vec<BlockHeader> {
         let view = self.view();
         let base = self.shared.block_index().base();
-        let fork_point = locator
-            .iter()
-            .filter_map(|hash| view.header_info(hash))
-            .find(|info| info.in_active_chain);
-        // Without a common block, start after the genesis block, which every peer has.
-        let start = fork_point.map_or(1, |info| info.height + 1);
+        let start = view.height_after(locator);
 
         let mut scanned = view.scan_old_headers(start..base);
         let mut headers = Vec::new();
@@ -339,7 +344,7 @@ impl ChainReader {
         heights: Range<u32>,
     ) -> impl Iterator<Item = (BlockHash, BlockHeader)> {
         let mut scanned_bytes = 0;
-        self.old_blocks(heights)
+        self.readable_blocks(heights)
             .map_while(move |block| {
                 scanned_bytes += block.body.len();
                 if scanned_bytes > max_header_scan_bytes() {
@@ -364,11 +369,11 @@ impl ChainReader {
         let block_index = self.shared.block_index();
         // An unknown block gives an empty range.
         let start = block_index.get(first).map_or(u32::MAX, |record| record.height);
-        self.old_blocks(start..block_index.base())
+        self.readable_blocks(start..block_index.base())
     }
 
     /// Iterates over the active chain's blocks at `heights`, and ends at the first unreadable one.
-    fn old_blocks(&self, heights: Range<u32>) -> impl Iterator<Item = StoredBlock> {
+    pub fn readable_blocks(&self, heights: Range<u32>) -> impl Iterator<Item = StoredBlock> {
         let blocks = (!heights.is_empty()).then(|| self.chainstate().active_blocks(heights));
         blocks.into_iter().flatten().map_while(Result::ok)
     }

@@ -320,6 +320,9 @@ impl Context {
                 {
                     blocks.is_unmetered = true;
                 }
+                Response::BlockRange(range) => {
+                    peer.quotas.chain.charge(range.inflated_size() as u64);
+                }
                 response if matches!(protocol, Protocol::Headers | Protocol::Blocks) => {
                     peer.quotas.chain.charge(response_bytes(response) as u64);
                 }
@@ -367,6 +370,7 @@ impl Context {
 pub(crate) fn response_bytes(response: &Response) -> usize {
     match response {
         Response::Headers(headers) => headers.len() * HEADER_BYTES,
+        Response::BlockRange(range) => range.size(),
         Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
         Response::HintedBlocks(hinted) => match &hinted.compact {
             Some(compact) => {

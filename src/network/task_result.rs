@@ -18,8 +18,8 @@ use super::relay::compact::ReconstructionId;
 use super::relay::gossip::Form;
 use super::req_resp::{Ticket, Upload};
 use super::sync::{
-    BlockValidationResult, BlocksResponse, ChainSnapshot, PeerKey, PeerStatus, RequestFailure,
-    RequestId, SyncEvent,
+    BlockValidationResult, BlocksResponse, ChainSnapshot, PeerKey, PeerStatus, RangeResponse,
+    RequestFailure, RequestId, SyncEvent,
 };
 use crate::wire::{CompactBlock, MempoolCursor, MempoolFilter, Protocol, Response};
 
@@ -32,6 +32,8 @@ pub(crate) enum TaskResult {
     Validated(SyncEvent),
     /// The response to a blocks request was decoded.
     BlocksDecoded(RequestId, Result<BlocksResponse, RequestFailure>),
+    /// The range of blocks that came in response to a headers request was decoded.
+    RangeDecoded(RequestId, Result<RangeResponse, RequestFailure>),
     /// The response to an inbound request was built.
     ResponseBuilt {
         peer: PeerId,

@@ -116,6 +116,7 @@ fn unusual_locators_are_rejected_or_get_a_bounded_response() {
             let request = Request::Headers(HeadersRequest {
                 locator: (100..100 + count).map(unknown).collect(),
                 stop: unknown(1),
+                with_blocks: false,
             });
             let network = fixture.network();
             let peer = &peer;

@@ -7,6 +7,7 @@ mod faults;
 #[cfg(target_os = "linux")]
 mod group;
 mod hints;
+mod join;
 #[cfg(target_os = "linux")]
 mod lan;
 mod loopback;

@@ -27,12 +27,10 @@ use crate::req_resp::{
     BudgetAction, DeferredRequest, Delivery, InboundRequests, Query, QueuedRequest, Ticket,
 };
 use crate::sync::PeerKey;
-use crate::sync::driver::block_responses;
+use crate::sync::driver::{block_responses, range_responses};
 use crate::task_result::TaskResult;
-use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_HEADERS};
-use crate::wire::{
-    BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Request, Response,
-};
+use crate::wire::limits::MAX_BLOCK_BYTES;
+use crate::wire::{BlockTransactionsRequest, MempoolRequest, Protocol, Request, Response};
 
 /// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
 /// quotas.
@@ -326,9 +324,7 @@ fn build_response(
     budget: usize,
 ) -> Result<Response, BuildError> {
     let response = match query {
-        Query::Headers(HeadersRequest { locator, stop }) => {
-            Response::Headers(reader.headers_after(&locator, &stop, MAX_HEADERS))
-        }
+        Query::Headers(request) => range_responses::build(reader, &request),
         Query::Blocks(hashes, version) => block_responses::build(reader, &hashes, version, budget)?,
         Query::CompactBlock(hash) => block_responses::build_compact(reader, hash, budget)?,
         Query::BlockTransactions(request) => block_transactions(reader, in_memory, &request)?,

@@ -12,7 +12,7 @@ use super::message::Version;
 use crate::discovery::NetGroup;
 use crate::sync::PeerKey;
 use crate::wire::limits::{
-    BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_BYTES,
+    BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_IDS, MAX_MEMPOOL_PAGE_BYTES, MAX_RANGE_BYTES,
 };
 use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolRequest, Protocol, Response};
 
@@ -56,6 +56,7 @@ impl Query {
         is_proven: bool,
     ) -> SizeRange {
         match self {
+            Self::Headers(request) if request.with_blocks => SizeRange::exact(MAX_RANGE_BYTES),
             Self::Headers(_) => SizeRange::exact(MAX_HEADERS * HEADER_BYTES),
             Self::Blocks(hashes, version) => {
                 let size_with_hints = match version {

@@ -27,6 +27,7 @@ impl Upload {
         let is_old =
             |hash: &_| reader.header_info(hash).is_some_and(|info| info.height < first_recent);
         match query {
+            Query::Headers(request) if request.with_blocks => Self::OldBlocks,
             Query::Blocks(hashes, _) if hashes.iter().any(is_old) => Self::OldBlocks,
             Query::CompactBlock(hash) if is_old(hash) => Self::OldBlocks,
             Query::BlockTransactions(request) if is_old(&request.block()) => Self::OldBlocks,

@@ -362,6 +362,7 @@ impl Service {
                 self.sync.on_validated(ctx, event);
             }
             TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
+            TaskResult::RangeDecoded(request, result) => self.sync.on_range(ctx, request, result),
             TaskResult::ResponseBuilt {
                 peer,
                 protocol,

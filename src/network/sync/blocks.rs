@@ -86,8 +86,8 @@ pub(super) struct BlockSync {
     pub(super) unavailable: UnavailableBlocks,
     requests: BTreeMap<RequestId, Request>,
     downlink: Downlink,
-    /// When the download last progressed: a block was accepted, or it started for a target with
-    /// more work than any before.
+    /// When the download last progressed: a block was accepted, a range arrived, or it started for
+    /// a target with more work than any before.
     progress_at: Option<Duration>,
     /// The most work of any sync target for which the download has started.
     pub(super) max_started_work: Work,
@@ -108,8 +108,14 @@ impl BlockSync {
         let is_recent = |at: Duration| shared.now < at.saturating_add(PROGRESS_TIMEOUT);
         let is_offered =
             |height| shared.peers.values().any(|peer| peer.claim.best().best_height >= height);
-        self.progress_at.is_some_and(is_recent)
-            && self.downloads.first_height().is_some_and(is_offered)
+        let has_source = shared.ranges.source().is_some()
+            || self.downloads.first_height().is_some_and(is_offered);
+        has_source && self.progress_at.is_some_and(is_recent)
+    }
+
+    /// Counts the arrival of a range as progress.
+    pub(super) const fn on_range(&mut self, now: Duration) {
+        self.progress_at = Some(now);
     }
 
     /// Whether enough blocks are missing for IBD.
@@ -120,7 +126,11 @@ impl BlockSync {
     /// Updates the missing blocks from a new chain snapshot. A target with more work than any
     /// before reactivates an inactive download.
     pub(super) fn on_snapshot(&mut self, shared: &Shared) {
-        self.downloads.set_missing(&shared.snapshot.missing);
+        // The blocks of ranges have arrived already, and later ones must not overtake them.
+        let missing = &shared.snapshot.missing;
+        let first_queued =
+            missing.iter().position(|(height, hash)| shared.ranges.contains(*height, *hash));
+        self.downloads.set_missing(&missing[..first_queued.unwrap_or(missing.len())]);
         if !self.downloads.is_empty() && shared.snapshot.target_work > self.max_started_work {
             self.max_started_work = shared.snapshot.target_work;
             if !self.is_active(shared) {
@@ -131,10 +141,12 @@ impl BlockSync {
 
     /// Sends all requests, and submits all blocks, that are possible now.
     pub(super) fn drive(&mut self, shared: &mut Shared) {
-        if !self.downloads.is_empty() {
+        let blocks = if self.downloads.is_empty() {
+            shared.ranges.take_waiting()
+        } else {
             self.assign(shared);
-        }
-        let blocks = self.downloads.take_ready();
+            self.downloads.take_ready()
+        };
         if !blocks.is_empty() {
             shared.actions.push(SyncAction::ValidateBlocks(blocks));
         }

@@ -3,6 +3,7 @@
 //! A peer's *claim* is the best chain that its status reports. We request its headers if it has
 //! more work than the *sync target*, the chain whose blocks we download. If one response does not
 //! prove enough work, a *presync* verifies the whole chain's work before any header is stored.
+//! Far behind the target, one peer may respond with *ranges* of blocks instead (see `ranges`).
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::shared::{Next, Peer, Shared, Stage};
 use super::timeouts::{Deadline, stall_timeout};
 use super::types::{
     BetterChain, ChainSnapshot, HeadersValidationResult, IBD_THRESHOLD, PeerKey, PeerStatus,
-    SyncAction, SyncMisbehavior,
+    RangeResponse, SyncAction, SyncMisbehavior,
 };
 use crate::limits::REQUEST_COST;
 use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
@@ -102,6 +103,30 @@ fn is_long_download_covered(shared: &Shared, peer: &Peer) -> bool {
         |other: &Peer| other.claim.sent_work().is_some() && has_similar_height(other, peer);
     missing_headers > MAX_HEADERS
         && senders(shared).any(|other| has_same_tip(other, peer) || is_sending_similar_chain(other))
+}
+
+/// Whether the next request to a peer allows a range of blocks. The peer must continue its own
+/// ranges, or else the headers by which it has put the sync target a full response ahead of our tip.
+fn may_request_range(shared: &Shared, key: PeerKey) -> bool {
+    let Shared { snapshot, ranges, .. } = shared;
+    let headers = &shared.peers[&key].headers;
+    let is_entitled = match ranges.source() {
+        Some(source) => source == key && !ranges.is_full(),
+        None => snapshot.target_height.saturating_sub(snapshot.tip_height) as usize >= MAX_HEADERS,
+    };
+    is_entitled && headers.presync.is_none() && headers.next == Next::After(ranges.end(snapshot))
+}
+
+/// Whether the source of ranges is sending a chain that is as good as this peer's. The peer's
+/// headers would start a second download of the same blocks.
+fn is_covered_by_ranges(shared: &Shared, peer: &Peer) -> bool {
+    let Some(key) = shared.ranges.source() else {
+        return false;
+    };
+    // The ranges of a source that has left are about to be accepted.
+    shared.peers.get(&key).is_none_or(|source| {
+        peer.claim.status().work <= source.claim.status().work || has_similar_height(peer, source)
+    })
 }
 
 /// A presync continues only while the peer's claim is better, and only up to the claimed height.
@@ -194,6 +219,8 @@ impl HeaderSync {
 
     /// Sends all requests that are possible now.
     pub(super) fn drive(&mut self, shared: &mut Shared) {
+        Self::release_range_source(shared);
+
         let now = shared.now;
         let snapshot = &shared.snapshot;
         let mut candidates = Vec::new();
@@ -224,14 +251,34 @@ impl HeaderSync {
         }
     }
 
+    /// Ends a peer's turn as the source of ranges, once none of them is queued or on its way.
+    fn release_range_source(shared: &mut Shared) {
+        let Some(key) = shared.ranges.source().filter(|_| shared.ranges.is_empty()) else {
+            return;
+        };
+        let waiting_headers = match shared.peers.get_mut(&key).map(|peer| &mut peer.headers.stage) {
+            Some(Stage::Requested(Deadline::At(_))) => return,
+            Some(Stage::Waiting(headers)) => Some(std::mem::take(headers)),
+            _ => None,
+        };
+        shared.ranges.set_source(None);
+        if let Some(headers) = waiting_headers {
+            Self::on_response(shared, key, headers);
+        }
+    }
+
     /// Requests headers from a peer, unless enough others are sending them.
     fn request(&mut self, shared: &mut Shared, key: PeerKey) {
         let now = shared.now;
         let peer = &shared.peers[&key];
         let is_better = peer.claim.is_better(&shared.snapshot);
+        let with_blocks = may_request_range(shared, key);
+        if !with_blocks && is_covered_by_ranges(shared, peer) {
+            return;
+        }
         let is_redundant = (is_better && is_presynced_by_others(shared, key))
             || (peer.headers.presync.is_none() && is_long_download_covered(shared, peer));
-        if is_redundant {
+        if is_redundant && !with_blocks {
             shared.with_peer(key, |peer| peer.headers.abandon_download());
             return;
         }
@@ -263,10 +310,45 @@ impl HeaderSync {
         }
         peer.claim.on_headers_requested(is_better);
         peer.headers.next = Next::IfBetter;
+        peer.headers.may_send_range = with_blocks;
         peer.headers.stage = Stage::Requested(Deadline::At(now + stall_timeout(peer.stalls)));
         shared.requests.insert(request, key);
-        log::debug!(peer = key.0, request = request.0, ?next, "requesting headers");
-        shared.actions.push(SyncAction::RequestHeaders { peer: key, request, locator });
+        if with_blocks {
+            shared.ranges.set_source(Some(key));
+        }
+        log::debug!(peer = key.0, request = request.0, ?next, with_blocks, "requesting headers");
+        shared.actions.push(SyncAction::RequestHeaders {
+            peer: key,
+            request,
+            locator,
+            with_blocks,
+        });
+    }
+
+    /// Handles a range, and returns whether its blocks were queued. Of a range that was not
+    /// requested or does not extend the sync target, only the first headers are used.
+    pub(super) fn on_range(shared: &mut Shared, key: PeerKey, range: RangeResponse) -> bool {
+        let Some(peer) = shared.peers.get_mut(&key) else {
+            return false;
+        };
+        peer.quota.charge(range.cost as u64);
+        let appended = if peer.headers.may_send_range {
+            shared.ranges.append(key, range.blocks, &shared.snapshot)
+        } else {
+            Err(range.blocks)
+        };
+        if let Err(blocks) = appended {
+            let headers = blocks.iter().map(|download| download.block.block().header);
+            Self::on_response(shared, key, headers.take(MAX_HEADERS).collect());
+            return false;
+        }
+
+        peer.stalls = 0;
+        peer.headers.stage = Stage::Idle;
+        if range.has_more {
+            peer.headers.next = Next::After(shared.ranges.end(&shared.snapshot));
+        }
+        true
     }
 
     /// Handles a headers response. Contiguous headers go to validation, and `on_validated`
@@ -276,6 +358,10 @@ impl HeaderSync {
         let Some(peer) = shared.peers.get_mut(&key) else {
             return;
         };
+        if shared.ranges.source() == Some(key) && !shared.ranges.is_empty() {
+            peer.headers.stage = Stage::Waiting(headers);
+            return;
+        }
         peer.headers.stage = Stage::Idle;
         let presync = peer.headers.presync.take();
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);

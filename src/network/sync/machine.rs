@@ -15,6 +15,7 @@ use super::claim::Obstacle;
 use super::downlink::Arrivals;
 use super::downloads::Reconstructing;
 use super::headers::{HeaderSync, is_presyncing};
+use super::ranges::Ranges;
 use super::shared::{Peer, Shared};
 use super::timeouts::Progress;
 use super::types::{
@@ -35,6 +36,8 @@ pub(crate) struct Sizes {
     pub wanted: usize,
     /// Bytes of downloaded blocks that have not been submitted yet.
     pub(crate) held_bytes: usize,
+    /// Bytes of the blocks of ranges that the chain has not accepted yet.
+    pub(crate) range_bytes: usize,
     /// Bytes of presync state, excluding state currently held by validation tasks.
     pub(crate) presync_bytes: usize,
 }
@@ -56,6 +59,7 @@ impl Sync {
             shared: Shared {
                 snapshot,
                 peers: BTreeMap::new(),
+                ranges: Ranges::default(),
                 requests: BTreeMap::new(),
                 last_request: 0,
                 now: Duration::ZERO,
@@ -96,6 +100,13 @@ impl Sync {
                     HeaderSync::on_response(shared, peer, headers);
                 }
             }
+            SyncEvent::RangeReceived { request, response } => {
+                if let Some(peer) = shared.requests.remove(&request)
+                    && HeaderSync::on_range(shared, peer, response)
+                {
+                    self.blocks.on_range(now);
+                }
+            }
             SyncEvent::BlocksReceived { request, response } => {
                 self.blocks.on_response(shared, request, response)
             }
@@ -115,6 +126,9 @@ impl Sync {
                 // Apply the results first, so that the snapshot decides what is still missing.
                 for peer in self.blocks.on_validated(shared, &results) {
                     shared.with_peer(peer, |peer| peer.headers.restart());
+                }
+                if let Some((source, misbehavior)) = shared.ranges.on_validated(&results) {
+                    shared.penalize(source, misbehavior);
                 }
                 self.on_snapshot(snapshot);
             }
@@ -153,6 +167,7 @@ impl Sync {
         if snapshot.tip_height > shared.snapshot.tip_height {
             self.headers.on_new_tip();
         }
+        shared.ranges.on_snapshot(&snapshot);
         shared.snapshot = snapshot;
         self.blocks.on_snapshot(shared);
     }
@@ -196,7 +211,7 @@ impl Sync {
         self.blocks.excuse_requests(&mut self.shared, now, is_busy);
         // Extend the deadlines of headers requests only during a block download. Otherwise slow
         // headers responses would keep the link busy, and so extend each other's deadlines.
-        if is_busy && !self.blocks.downloads.is_empty() {
+        if is_busy && (!self.blocks.downloads.is_empty() || self.shared.ranges.source().is_some()) {
             for peer in self.shared.peers.values_mut() {
                 peer.headers.extend_deadline(now + STALL_TIMEOUT);
             }
@@ -226,6 +241,7 @@ impl Sync {
     /// have become invalid, and their chains may have become valid.
     pub(crate) fn on_validity_changed(&mut self, is_invalid: impl Fn(&BlockHash) -> bool) {
         self.blocks.downloads.remove(&is_invalid);
+        self.shared.ranges.clear();
         for peer in self.shared.peers.values_mut() {
             peer.claim.on_validity_changed(&is_invalid);
         }
@@ -255,7 +271,8 @@ impl Sync {
 
     /// The best claimed chain whose headers we are waiting for, if any.
     fn best_claim(&self, is_trusted: impl Fn(PeerKey) -> bool) -> Option<BetterChain> {
-        let is_in_ibd = self.blocks.is_far_behind() && self.is_downloading();
+        let is_far_behind = self.blocks.is_far_behind() || self.shared.ranges.source().is_some();
+        let is_in_ibd = is_far_behind && self.is_downloading();
         self.headers.best_claim(&self.shared, is_in_ibd, is_trusted)
     }
 
@@ -299,13 +316,17 @@ impl Sync {
             .max_by_key(|status| status.work)
     }
 
-    /// The sync target, while its blocks are being downloaded.
+    /// The sync target while its blocks are being downloaded, or else the chain whose ranges are.
     fn downloading_chain(&self) -> Option<BetterChain> {
         let snapshot = &self.shared.snapshot;
-        let (first_missing_height, _) = snapshot.missing.first()?;
         if !self.is_downloading() {
             return None;
         }
+        let Some((first_missing_height, _)) = snapshot.missing.first() else {
+            let source = self.shared.peers.get(&self.shared.ranges.source()?)?;
+            let height = snapshot.tip_height;
+            return Some(BetterChain::new(source.claim.best(), height, height));
+        };
         let target = PeerStatus {
             best_hash: snapshot.target,
             best_height: snapshot.target_height,
@@ -323,6 +344,7 @@ impl Sync {
             requests: self.shared.requests.len(),
             wanted: self.blocks.downloads.len(),
             held_bytes: self.blocks.downloads.held_bytes(),
+            range_bytes: self.shared.ranges.bytes(),
             presync_bytes: self
                 .shared
                 .peers

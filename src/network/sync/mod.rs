@@ -7,7 +7,8 @@
 //!    best header can have more work.
 //! 3. `blocks` requests the target's missing blocks from all suitable peers, as fast as our
 //!    `downlink` allows. They wait in the window of `downloads`, and go to the chain in order.
-//! 4. A request that is overdue (`timeouts`) is given to another peer as well.
+//! 4. Far behind the target, one peer sends `ranges` of small blocks in place of further headers.
+//! 5. A request that is overdue (`timeouts`) is given to another peer as well.
 //!
 //! [`Sync`], in `machine`, dispatches events to `headers` and `blocks`, and returns their actions.
 //! It has no I/O and no clock, so the same code runs in the simulation: the caller supplies a
@@ -31,6 +32,7 @@ mod headers;
 mod machine;
 mod presync;
 pub(super) mod progress;
+mod ranges;
 mod shared;
 mod timeouts;
 mod types;
@@ -51,5 +53,5 @@ pub(crate) use types::{
     PeerStatus, RequestFailure, RequestId, SyncMisbehavior,
 };
 pub(super) use types::{
-    BlocksResponse, Download, IBD_THRESHOLD, PeerChains, SyncAction, SyncEvent,
+    BlocksResponse, Download, IBD_THRESHOLD, PeerChains, RangeResponse, SyncAction, SyncEvent,
 };

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use quarry_core::primitives::BlockHash;
+use quarry_core::primitives::{BlockHash, BlockHeader};
 use quarry_core::util::TokenBucket;
 
 use super::claim::Claim;
 use super::presync::HeadersPresync;
+use super::ranges::Ranges;
 use super::timeouts::{Deadline, stall_timeout};
 use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
 use crate::limits::{STALL_TIMEOUT, chain_quota};
@@ -36,6 +37,8 @@ pub(super) enum Stage {
     #[default]
     Idle,
     Requested(Deadline),
+    /// The response waits for the queued ranges, because its headers follow their blocks.
+    Waiting(Vec<BlockHeader>),
     Validating {
         /// The hash of the last header in the response.
         last: BlockHash,
@@ -63,6 +66,8 @@ pub(super) enum Next {
 pub(super) struct HeaderPeer {
     pub(super) stage: Stage,
     pub(super) next: Next,
+    /// Whether the latest request allowed a range of blocks.
+    pub(super) may_send_range: bool,
     /// Presync state, while the peer's chain has not shown enough work to be stored.
     pub(super) presync: Option<Box<HeadersPresync>>,
     /// Consecutive responses with unconnecting headers.
@@ -74,7 +79,7 @@ impl HeaderPeer {
     pub(super) fn presync_heights(&self) -> Option<Range<u32>> {
         match &self.stage {
             Stage::Validating { presync_heights, .. } => presync_heights.clone(),
-            Stage::Idle | Stage::Requested(_) => {
+            Stage::Idle | Stage::Requested(_) | Stage::Waiting(_) => {
                 self.presync.as_deref().map(HeadersPresync::heights)
             }
         }
@@ -117,7 +122,7 @@ impl HeaderPeer {
         }
     }
 
-    pub(super) const fn on_failed(&mut self) {
+    pub(super) fn on_failed(&mut self) {
         self.stage = Stage::Idle;
     }
 }
@@ -210,6 +215,7 @@ impl Peer {
 pub(super) struct Shared {
     pub(super) snapshot: ChainSnapshot,
     pub(super) peers: BTreeMap<PeerKey, Peer>,
+    pub(super) ranges: Ranges,
     /// The headers and blocks requests in flight.
     pub(super) requests: BTreeMap<RequestId, PeerKey>,
     /// The number in the most recently issued `RequestId`.

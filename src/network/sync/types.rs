@@ -57,6 +57,8 @@ impl CandidateTips {
 pub struct ChainSnapshot {
     /// Sequence number. A snapshot older than the latest one received is ignored.
     pub(crate) stamp: u64,
+    /// Hash of the active tip.
+    pub(crate) tip: BlockHash,
     /// Height of the active tip.
     pub(crate) tip_height: u32,
     /// Hash of the best known header whose chain is not known to be invalid.
@@ -98,6 +100,16 @@ pub(crate) struct BlocksResponse {
     pub(crate) is_unmetered: bool,
 }
 
+/// A decoded range of consecutive blocks, which a peer has sent in place of their headers.
+#[derive(Debug)]
+pub(crate) struct RangeResponse {
+    pub(crate) blocks: Vec<Download>,
+    /// Whether the peer's chain continues after the last block.
+    pub(crate) has_more: bool,
+    /// The bytes that the peer has charged to our download quota.
+    pub(crate) cost: usize,
+}
+
 /// An input to the sync state machine.
 #[derive(Debug)]
 pub(crate) enum SyncEvent {
@@ -115,6 +127,8 @@ pub(crate) enum SyncEvent {
     UnknownParent { peer: PeerKey },
     /// A headers response arrived.
     HeadersReceived { request: RequestId, headers: Vec<BlockHeader> },
+    /// A range arrived in response to a headers request.
+    RangeReceived { request: RequestId, response: RangeResponse },
     /// A blocks response arrived.
     BlocksReceived { request: RequestId, response: BlocksResponse },
     /// A request failed.
@@ -192,7 +206,13 @@ pub(crate) enum BlockValidationResult {
 #[derive(Debug)]
 pub(crate) enum SyncAction {
     /// Request headers from a peer.
-    RequestHeaders { peer: PeerKey, request: RequestId, locator: Vec<BlockHash> },
+    RequestHeaders {
+        peer: PeerKey,
+        request: RequestId,
+        locator: Vec<BlockHash>,
+        /// Whether the peer may respond with a range of blocks.
+        with_blocks: bool,
+    },
     /// Request blocks from a peer.
     RequestBlocks {
         peer: PeerKey,

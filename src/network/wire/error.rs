@@ -9,6 +9,9 @@ pub enum WireError {
     /// The bytes are not valid protobuf for the schema.
     #[error("malformed protobuf: {0}")]
     Protobuf(#[from] prost::DecodeError),
+    /// A compressed field cannot be inflated to its stated size.
+    #[error("malformed deflate stream: {0}")]
+    Deflate(std::io::Error),
     /// A gossip message is not in its canonical encoding.
     #[error("non-canonical message encoding")]
     NotCanonical,

@@ -5,6 +5,13 @@
 pub const MAX_LOCATOR: usize = 64;
 /// Maximum headers per response (160 kB). A full response means that more may follow.
 pub const MAX_HEADERS: usize = 2_000;
+/// Maximum deflated size of a block range. A response of this size fits the initial window of a
+/// Yamux stream, so it takes one round trip.
+pub const MAX_RANGE_BYTES: usize = 255 << 10;
+/// Maximum size of a block range once it is inflated.
+pub const MAX_RANGE_INFLATED_BYTES: usize = 2 << 20;
+/// Maximum blocks in a block range. Each takes about 1 kB of memory, however short it is.
+pub const MAX_RANGE_BLOCKS: usize = 16_000;
 /// Maximum hashes in a blocks request. [`BLOCKS_SOFT_LIMIT`] bounds the response. With a much lower
 /// limit, round-trip time would dominate the sync of a chain of small blocks.
 pub const MAX_BLOCKS: usize = 256;

@@ -6,12 +6,13 @@
 //! consensus validation.
 //!
 //! The schema is `proto/quarry.proto`, and the size limits are in [`limits`]. Request-response
-//! messages are in `messages`, `hinted_blocks`, `block_transactions`, `mempool` and `addresses`.
-//! Gossipsub messages are in `gossip`.
+//! messages are in `messages`, `block_range`, `hinted_blocks`, `block_transactions`, `mempool` and
+//! `addresses`. Gossipsub messages are in `gossip`.
 
 pub mod limits;
 
 mod addresses;
+mod block_range;
 mod block_transactions;
 mod error;
 mod fields;
@@ -23,6 +24,7 @@ mod proto;
 #[cfg(test)]
 mod tests;
 
+pub use block_range::BlockRange;
 pub use block_transactions::BlockTransactionsRequest;
 pub(crate) use error::WireError;
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};

@@ -110,6 +110,7 @@ fn headers_request_has_fixed_bytes() {
     let request = Request::Headers(HeadersRequest {
         locator: vec![BlockHash::from_bytes([5; 32])],
         stop: BlockHash::from_bytes([6; 32]),
+        with_blocks: false,
     });
     pin_request(request, &format!("0a20 {FIVES} 1220 {SIXES}"));
 }

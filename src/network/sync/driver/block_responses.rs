@@ -124,18 +124,28 @@ pub(crate) fn decode(
     drop(bytes);
 
     let hint_bytes: usize = response.blocks.iter().map(|hinted| hinted.hints.len()).sum();
-    let mut blocks = Vec::with_capacity(response.blocks.len());
-    for hinted in response.blocks {
-        let bytes = hinted.size();
-        let block = PreparedBlock::decode(spec, hinted.block).map_err(malformed)?;
-        let block = block.with_hints(&hinted.hints, source);
-        blocks.push(Download { block, bytes });
-    }
+    let blocks = prepare(spec, response.blocks, source)?;
     log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");
     Ok(BlocksResponse { blocks, compact: response.compact, is_unmetered: response.is_unmetered })
 }
 
-fn malformed(error: impl std::fmt::Display) -> RequestFailure {
+/// Prepares serialized blocks for the chain. Wrong hints are blamed on `source`.
+pub(super) fn prepare(
+    spec: &ChainSpec,
+    blocks: Vec<HintedBlock>,
+    source: &HintSource,
+) -> Result<Vec<Download>, RequestFailure> {
+    let mut downloads = Vec::with_capacity(blocks.len());
+    for hinted in blocks {
+        let bytes = hinted.size();
+        let block = PreparedBlock::decode(spec, hinted.block).map_err(malformed)?;
+        let block = block.with_hints(&hinted.hints, source);
+        downloads.push(Download { block, bytes });
+    }
+    Ok(downloads)
+}
+
+pub(super) fn malformed(error: impl std::fmt::Display) -> RequestFailure {
     log::debug!(%error, "malformed blocks response");
     RequestFailure::Malformed
 }

@@ -93,6 +93,7 @@ impl SnapshotSource {
 
         ChainSnapshot {
             stamp: *stamp,
+            tip: tip.hash,
             tip_height: tip.height,
             best_header: best.hash,
             best_header_height: best.height,

@@ -9,13 +9,15 @@ mod chain_snapshot;
 mod compact_attempts;
 mod decoder;
 mod hint_sources;
+pub(crate) mod range_responses;
 pub(crate) mod startup;
 mod validation;
 
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use quarry_chain::PreparedBlock;
+use quarry_chain::{HintSource, PreparedBlock};
+use quarry_core::consensus::ChainSpec;
 use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 use tokio::sync::oneshot;
@@ -25,8 +27,8 @@ use crate::context::{Context, Effect, Outgoing};
 use crate::peers::Misbehavior;
 use crate::req_resp::{Envelope, Version};
 use crate::sync::{
-    BlocksResponse, ChainSnapshot, PeerChains, PeerKey, Reconstructing, RequestFailure, RequestId,
-    Sync, SyncAction, SyncEvent, SyncMisbehavior,
+    BlocksResponse, ChainSnapshot, PeerChains, PeerKey, RangeResponse, Reconstructing,
+    RequestFailure, RequestId, Sync, SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::task_result::TaskResult;
 use crate::wire::{CompactBlock, EMPTY_MEMPOOL_DIGEST, HeadersRequest, Request, Response};
@@ -157,18 +159,13 @@ impl SyncDriver {
         response: Response,
     ) {
         match response {
-            Response::EncodedBlocks(bytes) => {
-                let spec = Arc::clone(ctx.chain.reader().spec());
-                let source = self.hint_sources.of(peer);
-                // The request stays in flight until the result arrives, which bounds these tasks.
-                let decode = move || block_responses::decode(&spec, version, bytes, &source);
-                let decoded = self.decoder.run(decode);
-                ctx.tasks.spawn(async move {
-                    // The event loop reports this panic like that of any other task.
-                    let result = decoded.await.expect("the thread that decodes blocks runs");
-                    TaskResult::BlocksDecoded(request, result)
-                });
-            }
+            Response::EncodedBlocks(bytes) => self.decode(ctx, peer, move |spec, source| {
+                let result = block_responses::decode(spec, version, bytes, source);
+                TaskResult::BlocksDecoded(request, result)
+            }),
+            Response::BlockRange(range) => self.decode(ctx, peer, move |spec, source| {
+                TaskResult::RangeDecoded(request, range_responses::decode(spec, &range, source))
+            }),
             Response::Headers(headers) => {
                 self.handle(ctx, SyncEvent::HeadersReceived { request, headers })
             }
@@ -177,6 +174,34 @@ impl SyncDriver {
             }
             // Unreachable in practice: each codec decodes only its own protocol's responses.
             _ => self.on_request_failed(ctx, request, RequestFailure::Malformed),
+        }
+    }
+
+    /// Decodes `peer`'s blocks in the background. Their request stays in flight until the result
+    /// arrives, which bounds these tasks.
+    fn decode(
+        &mut self,
+        ctx: &mut Context,
+        peer: PeerId,
+        decode: impl FnOnce(&ChainSpec, &HintSource) -> TaskResult + Send + 'static,
+    ) {
+        let spec = Arc::clone(ctx.chain.reader().spec());
+        let source = self.hint_sources.of(peer);
+        let decoded = self.decoder.run(move || decode(&spec, &source));
+        // The event loop reports this panic like that of any other task.
+        ctx.tasks.spawn(async { decoded.await.expect("the thread that decodes blocks runs") });
+    }
+
+    /// Completes [`Self::on_response`] for a range.
+    pub(crate) fn on_range(
+        &mut self,
+        ctx: &mut Context,
+        request: RequestId,
+        result: Result<RangeResponse, RequestFailure>,
+    ) {
+        match result {
+            Ok(response) => self.handle(ctx, SyncEvent::RangeReceived { request, response }),
+            Err(failure) => self.on_request_failed(ctx, request, failure),
         }
     }
 
@@ -279,9 +304,9 @@ impl SyncDriver {
     fn perform(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
         for action in actions {
             match action {
-                SyncAction::RequestHeaders { peer, request, locator } => {
-                    let message =
-                        Request::Headers(HeadersRequest { locator, stop: BlockHash::default() });
+                SyncAction::RequestHeaders { peer, request, locator, with_blocks } => {
+                    let stop = BlockHash::ZERO;
+                    let message = Request::Headers(HeadersRequest { locator, stop, with_blocks });
                     send_request(ctx, peer, request, Envelope::new(message, Version::V1));
                 }
                 SyncAction::RequestBlocks { peer, request, hashes } => {

@@ -17,6 +17,9 @@ fn ibd_downloads_from_all_peers() {
     let mut sim = World::scripted(flat());
     let chain = branch(&[], 0, 5_000);
     let keys: Vec<_> = (1..=3).map(|_| sim.connect(&chain, Behaviour::Honest)).collect();
+    for key in &keys {
+        sim.peer(*key).sends_ranges = false;
+    }
     sim.run(30_000);
     assert_eq!(sim.tip(), (5_000, chain[4_999].hash()));
     assert_synced(&mut sim, 5_000);

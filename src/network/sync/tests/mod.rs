@@ -6,5 +6,6 @@ mod headers;
 mod invalid;
 mod low_work;
 mod networks;
+mod ranges;
 mod sim;
 mod slow_links;

@@ -185,7 +185,7 @@ fn same_seed_produces_the_same_trace() {
     }
 }
 
-/// Checks that the seeds actually exercise reorgs, headers presync, bans and slow responses.
+/// Checks that the seeds actually exercise reorgs, headers presync, bans, slow responses and ranges.
 #[test]
 fn seeds_exercise_reorgs_presync_and_bans() {
     let mut all = Report::default();
@@ -194,4 +194,5 @@ fn seeds_exercise_reorgs_presync_and_bans() {
     }
     assert!(all.reorgs >= 20 && all.deepest_reorg >= 3, "{all:?}");
     assert!(all.presyncs > 0 && all.bans > 0 && all.slow_responses > 0, "{all:?}");
+    assert!(all.range_blocks > 0, "{all:?}");
 }

@@ -5,6 +5,7 @@ use quarry_core::primitives::{BlockHash, BlockHeader, ChainId, Transaction, Work
 
 use super::{
     addresses,
+    block_range::BlockRange,
     block_transactions::{self, BlockTransactionsRequest},
     error::WireError,
     fields::{array32, check_count, check_limit, chunks, consensus, join, split},
@@ -116,6 +117,8 @@ pub struct HeadersRequest {
     pub locator: Vec<BlockHash>,
     /// Hash of the last header wanted, or zero for as many as allowed.
     pub stop: BlockHash,
+    /// Whether the response may be a [`BlockRange`].
+    pub with_blocks: bool,
 }
 
 /// A request in any of the protocols.
@@ -147,6 +150,8 @@ pub enum Response {
     Status(Status),
     /// Up to [`MAX_HEADERS`] headers.
     Headers(Vec<BlockHeader>),
+    /// Small blocks, in place of their headers.
+    BlockRange(BlockRange),
     /// Serialized blocks, in version 1 of the protocol.
     RawBlocks(Vec<Vec<u8>>),
     /// Serialized blocks with their signature hints, in version 2 of the protocol.
@@ -217,6 +222,10 @@ impl Response {
         match self {
             Self::Status(status) => encode_status(status).encode_to_vec(),
             Self::Headers(headers) => encode_headers_response(headers),
+            Self::BlockRange(range) => {
+                proto::HeadersResponse { range: Some(range.to_proto()), ..Default::default() }
+                    .encode_to_vec()
+            }
             Self::RawBlocks(_) | Self::HintedBlocks(_) | Self::EncodedBlocks(_) => {
                 self.clone().into_pieces(protocol).concat()
             }
@@ -253,7 +262,7 @@ impl Response {
         // Each decoder returns `None` if the peer rate-limited the request.
         let response = match protocol {
             Protocol::Status => decode_status_response(bytes)?,
-            Protocol::Headers => decode_headers_response(bytes)?.map(Self::Headers),
+            Protocol::Headers => decode_headers_response(bytes)?,
             Protocol::Blocks => hinted_blocks::decode_version_1(bytes)?.map(Self::RawBlocks),
             Protocol::BlockTransactions => {
                 block_transactions::decode_response(bytes)?.map(Self::BlockTransactions)
@@ -291,7 +300,8 @@ fn encode_rate_limited(protocol: Protocol) -> Vec<u8> {
 
 fn encode_headers_request(request: &HeadersRequest) -> Vec<u8> {
     let locator = request.locator.iter().map(hash_bytes).collect();
-    proto::HeadersRequest { locator, stop: hash_bytes(&request.stop) }.encode_to_vec()
+    let stop = hash_bytes(&request.stop);
+    proto::HeadersRequest { locator, stop, with_blocks: request.with_blocks }.encode_to_vec()
 }
 
 fn decode_headers_request(bytes: &[u8]) -> Result<HeadersRequest, WireError> {
@@ -303,7 +313,7 @@ fn decode_headers_request(bytes: &[u8]) -> Result<HeadersRequest, WireError> {
     } else {
         BlockHash::from_bytes(array32("stop", &message.stop)?)
     };
-    Ok(HeadersRequest { locator, stop })
+    Ok(HeadersRequest { locator, stop, with_blocks: message.with_blocks })
 }
 
 fn encode_headers_response(headers: &[BlockHeader]) -> Vec<u8> {
@@ -311,20 +321,23 @@ fn encode_headers_response(headers: &[BlockHeader]) -> Vec<u8> {
     for header in headers {
         bytes.extend_from_slice(&header.to_array());
     }
-    proto::HeadersResponse { headers: bytes, rate_limited: false }.encode_to_vec()
+    proto::HeadersResponse { headers: bytes, ..Default::default() }.encode_to_vec()
 }
 
-fn decode_headers_response(bytes: &[u8]) -> Result<Option<Vec<BlockHeader>>, WireError> {
+fn decode_headers_response(bytes: &[u8]) -> Result<Option<Response>, WireError> {
     let message = proto::HeadersResponse::decode(bytes)?;
     if message.rate_limited {
         return Ok(None);
+    }
+    if let Some(range) = message.range {
+        return Ok(Some(Response::BlockRange(BlockRange::from_proto(range)?)));
     }
     check_limit("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
     let headers = chunks::<HEADER_BYTES>("last header", &message.headers)?
         .iter()
         .map(|header| consensus("header", header))
         .collect::<Result<_, _>>()?;
-    Ok(Some(headers))
+    Ok(Some(Response::Headers(headers)))
 }
 
 fn encode_blocks_request(hashes: &[BlockHash], compact: bool) -> Vec<u8> {

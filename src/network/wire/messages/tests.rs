@@ -35,6 +35,7 @@ fn requests_survive_a_round_trip() {
         Request::Headers(HeadersRequest {
             locator: vec![BlockHash::from_bytes([5; 32]); MAX_LOCATOR],
             stop: BlockHash::from_bytes([6; 32]),
+            with_blocks: false,
         }),
         Request::Blocks { hashes: vec![BlockHash::from_bytes([8; 32]); MAX_BLOCKS], compact: true },
     ];
@@ -118,6 +119,7 @@ fn locators_are_short() {
         let request = Request::Headers(HeadersRequest {
             locator: vec![BlockHash::from_bytes([5; 32]); hashes],
             stop: BlockHash::from_bytes([6; 32]),
+            with_blocks: false,
         });
         let bytes = request.encode();
         assert!(bytes.len() <= Protocol::Headers.max_request());

@@ -72,6 +72,15 @@ impl BlockStore {
         self.get(hash).bytes <= MAX_FULL_GOSSIP_BYTES
     }
 
+    /// The size of a block in a range. An empty block, of 300 bytes, deflates to a few.
+    pub(crate) fn deflated_size(&self, hash: &BlockHash) -> u64 {
+        self.get(hash).bytes - 275
+    }
+
+    pub(crate) fn set_size(&mut self, hash: &BlockHash, bytes: u64) {
+        self.blocks.get_mut(hash).unwrap().bytes = bytes;
+    }
+
     /// Returns the status that a peer with this tip would advertise.
     pub(crate) fn status(&self, hash: &BlockHash) -> PeerStatus {
         PeerStatus { best_hash: *hash, best_height: self.height(hash), work: self.work(hash) }
@@ -292,6 +301,7 @@ impl Chain {
         missing.truncate(MISSING_WINDOW);
         ChainSnapshot {
             stamp,
+            tip,
             tip_height: block_store.height(&tip),
             best_header: self.best,
             best_header_height: block_store.height(&self.best),
@@ -335,22 +345,27 @@ impl Chain {
         }
     }
 
-    /// Returns the active chain's headers after the first `locator` hash that is on it.
-    pub(crate) fn headers_after(
+    /// Returns the active chain's blocks after the first `locator` hash that is on it.
+    pub(crate) fn blocks_after(
         &self,
         block_store: &BlockStore,
         locator: &[BlockHash],
-    ) -> Vec<BlockHeader> {
+    ) -> &[BlockHash] {
         let active_height = |hash: &BlockHash| {
             let known = self.has_header(hash).then(|| block_store.height(hash) as usize);
             known.filter(|height| self.active.get(*height) == Some(hash))
         };
         let start = locator.iter().find_map(active_height).unwrap_or(0) + 1;
-        self.active
-            .iter()
-            .skip(start)
-            .take(MAX_HEADERS)
-            .map(|hash| block_store.get(hash).header)
-            .collect()
+        &self.active[start..]
+    }
+
+    /// Returns the headers of the first blocks of [`Self::blocks_after`].
+    pub(crate) fn headers_after(
+        &self,
+        block_store: &BlockStore,
+        locator: &[BlockHash],
+    ) -> Vec<BlockHeader> {
+        let blocks = self.blocks_after(block_store, locator).iter().take(MAX_HEADERS);
+        blocks.map(|hash| block_store.get(hash).header).collect()
     }
 }

@@ -11,12 +11,14 @@ use super::links::Message;
 use super::plan::{Behaviour, SECOND};
 use super::world::{SimEvent, World};
 use crate::limits::MISSING_WINDOW;
+use crate::sync::ranges::QUEUE_BYTES;
 use crate::sync::{
     BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, Download, HeadersPresync,
-    HeadersValidationResult, PeerKey, PresyncError, RequestFailure, RequestId, SyncAction,
-    SyncEvent, SyncMisbehavior, check_work,
+    HeadersValidationResult, PeerKey, PresyncError, RangeResponse, RequestFailure, RequestId,
+    SyncAction, SyncEvent, SyncMisbehavior, check_work,
 };
 use crate::testing::ms;
+use crate::wire::limits::MAX_RANGE_INFLATED_BYTES;
 use crate::{BanAction, Misbehavior};
 
 /// Duration of a background validation task, in milliseconds.
@@ -48,6 +50,7 @@ impl World {
     pub(crate) fn sync_event(&mut self, host: usize, event: SyncEvent) {
         let time = self.hosts[host].uptime(self.now);
         if let SyncEvent::HeadersReceived { request, .. }
+        | SyncEvent::RangeReceived { request, .. }
         | SyncEvent::BlocksReceived { request, .. }
         | SyncEvent::RequestFailed { request, .. } = &event
         {
@@ -106,8 +109,8 @@ impl World {
 
     fn record_action(&mut self, host: usize, action: &SyncAction) {
         match action {
-            SyncAction::RequestHeaders { peer, request, locator } => {
-                self.record_value((1, host, peer, request, locator))
+            SyncAction::RequestHeaders { peer, request, locator, with_blocks } => {
+                self.record_value((1, host, peer, request, locator, with_blocks))
             }
             SyncAction::RequestBlocks { peer, request, hashes } => {
                 self.record_value((2, host, peer, request, hashes))
@@ -129,8 +132,9 @@ impl World {
     fn execute(&mut self, host: usize, action: SyncAction) {
         self.record_action(host, &action);
         match action {
-            SyncAction::RequestHeaders { peer, request, locator } => {
-                self.send_request(host, peer, request, 15, Message::GetHeaders { request, locator })
+            SyncAction::RequestHeaders { peer, request, locator, with_blocks } => {
+                let message = Message::GetHeaders { request, locator, with_blocks };
+                self.send_request(host, peer, request, 15, message)
             }
             SyncAction::RequestBlocks { peer, request, hashes } => {
                 self.send_request(host, peer, request, 30, Message::GetBlocks { request, hashes })
@@ -224,7 +228,9 @@ impl World {
         assert!(sizes.requests <= 10 * peers, "{sizes:?} with {peers} peers");
         assert!(sizes.wanted <= MISSING_WINDOW, "{sizes:?}");
         assert!(sizes.presync_bytes <= HeadersPresync::MAX_BYTES * peers, "{sizes:?}");
+        assert!(sizes.range_bytes <= QUEUE_BYTES + MAX_RANGE_INFLATED_BYTES, "{sizes:?}");
         let report = &mut self.report;
+        report.max_range_bytes = report.max_range_bytes.max(sizes.range_bytes);
         report.max_requests = report.max_requests.max(sizes.requests);
         report.max_held_bytes = report.max_held_bytes.max(sizes.held_bytes);
     }
@@ -441,26 +447,32 @@ impl World {
             Message::Headers { request, headers } => {
                 self.sync_event(host, SyncEvent::HeadersReceived { request, headers });
             }
+            Message::Range { request, hashes, has_more, mutated } => {
+                self.report.range_blocks += hashes.len();
+                let blocks = self.downloads(&hashes, mutated);
+                let cost = blocks.iter().map(|download| download.bytes).sum();
+                let response = RangeResponse { blocks, has_more, cost };
+                self.sync_event(host, SyncEvent::RangeReceived { request, response });
+            }
             Message::Blocks { request, hashes, mutated } => {
-                let block = |hash: &BlockHash| Block {
-                    header: self.block_store.get(hash).header,
-                    transactions: if mutated {
-                        vec![placeholder_transaction()]
-                    } else {
-                        Vec::new()
-                    },
-                };
-                let download = |block: Block| Download {
-                    bytes: block.encoded_len(),
-                    block: PreparedBlock::received(Arc::new(block)),
-                };
-                let response = BlocksResponse {
-                    blocks: hashes.iter().map(block).map(download).collect(),
-                    ..BlocksResponse::default()
-                };
+                let blocks = self.downloads(&hashes, mutated);
+                let response = BlocksResponse { blocks, ..BlocksResponse::default() };
                 self.sync_event(host, SyncEvent::BlocksReceived { request, response });
             }
         }
+    }
+
+    /// The blocks of a response, as the node decodes them.
+    fn downloads(&self, hashes: &[BlockHash], mutated: bool) -> Vec<Download> {
+        let block = |hash: &BlockHash| Block {
+            header: self.block_store.get(hash).header,
+            transactions: if mutated { vec![placeholder_transaction()] } else { Vec::new() },
+        };
+        let download = |block: Block| Download {
+            bytes: block.encoded_len(),
+            block: PreparedBlock::received(Arc::new(block)),
+        };
+        hashes.iter().map(block).map(download).collect()
     }
 
     /// Handles a gossiped block: relays it once its header is valid, then validates it.

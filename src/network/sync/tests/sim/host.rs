@@ -48,6 +48,8 @@ pub(crate) struct Host {
     pub(crate) headers_sent: usize,
     /// Maximum blocks per response.
     pub max_blocks: usize,
+    /// Whether the host sends ranges. A basic peer does not.
+    pub(crate) sends_ranges: bool,
     /// The response time of a scripted peer.
     pub delay: u64,
     pub(crate) open_requests: BTreeMap<RequestId, OpenRequest>,
@@ -87,6 +89,7 @@ impl Host {
             requests: 0,
             headers_sent: 0,
             max_blocks: usize::MAX,
+            sends_ranges: number % 5 != 4,
             delay: 50,
             open_requests: BTreeMap::new(),
             received: 0,

@@ -20,10 +20,18 @@ pub(crate) enum Message {
     GetHeaders {
         request: RequestId,
         locator: Vec<BlockHash>,
+        with_blocks: bool,
     },
     Headers {
         request: RequestId,
         headers: Vec<BlockHeader>,
+    },
+    Range {
+        request: RequestId,
+        hashes: Vec<BlockHash>,
+        has_more: bool,
+        /// The bodies have duplicated transactions.
+        mutated: bool,
     },
     GetBlocks {
         request: RequestId,

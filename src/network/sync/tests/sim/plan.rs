@@ -81,6 +81,10 @@ pub(crate) enum Behaviour {
     Branches,
     /// Claims its real chain, but sends a different chain of the same length on redownload.
     SwitchesChain,
+    /// Responds with a range even if the request does not allow one.
+    PushesRanges,
+    /// Sends headers and ranges, but no blocks that are requested by hash.
+    SendsOnlyRanges,
 }
 
 /// A scheduled failure or recovery.

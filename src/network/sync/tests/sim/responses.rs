@@ -8,7 +8,8 @@ use super::chain::Chain;
 use super::links::Message;
 use super::plan::Behaviour;
 use super::world::World;
-use crate::wire::limits::BLOCKS_SOFT_LIMIT;
+use crate::sync::RequestId;
+use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_RANGE_BLOCKS, MAX_RANGE_BYTES};
 
 impl World {
     /// Returns `None` if the host lets the request time out.
@@ -23,8 +24,12 @@ impl World {
             {
                 Message::RateLimited(request)
             }
-            Message::GetHeaders { request, locator } => {
+            Message::GetHeaders { request, locator, with_blocks } => {
                 assert!(locator.len() <= 64);
+                let allows_range = with_blocks || server.behaviour == Behaviour::PushesRanges;
+                if allows_range && let Some(range) = self.range_for(host, request, &locator) {
+                    return Some(range);
+                }
                 let headers = self.headers_for(host, locator)?;
                 self.hosts[host].headers_sent += headers.len();
                 Message::Headers { request, headers }
@@ -38,13 +43,40 @@ impl World {
         })
     }
 
+    /// Returns `None` if the host responds with headers instead.
+    fn range_for(&self, host: usize, request: RequestId, locator: &[BlockHash]) -> Option<Message> {
+        use Behaviour::{Honest, InflatesWork, Mutates, PushesRanges, SendsOnlyRanges};
+
+        let server = &self.hosts[host];
+        let is_willing = matches!(
+            server.behaviour,
+            Honest | InflatesWork | Mutates | PushesRanges | SendsOnlyRanges
+        );
+        if !server.sends_ranges || !is_willing {
+            return None;
+        }
+        let available = server.chain.blocks_after(&self.block_store, locator);
+        let mut bytes = 0;
+        let fitting = available.iter().take(MAX_RANGE_BLOCKS).take_while(|hash| {
+            bytes += self.block_store.deflated_size(hash);
+            bytes <= MAX_RANGE_BYTES as u64
+        });
+        let hashes: Vec<_> = fitting.copied().collect();
+        let has_more = hashes.len() < available.len();
+        let is_long_enough = hashes.len() >= if has_more { MAX_HEADERS } else { 1 };
+        let mutated = server.behaviour == Mutates;
+        is_long_enough.then_some(Message::Range { request, hashes, has_more, mutated })
+    }
+
     fn blocks_for(&self, host: usize, mut hashes: Vec<BlockHash>) -> Option<Vec<BlockHash>> {
         assert!((1..=256).contains(&hashes.len()));
         let server = &self.hosts[host];
         hashes.retain(|hash| server.chain.has_body(hash));
         match server.behaviour {
             Behaviour::Silent | Behaviour::Withholds | Behaviour::Floods => return None,
-            Behaviour::SendsNoBlocks | Behaviour::Branches => hashes.clear(),
+            Behaviour::SendsNoBlocks | Behaviour::SendsOnlyRanges | Behaviour::Branches => {
+                hashes.clear()
+            }
             Behaviour::SkipsFirstBlock => _ = hashes.remove(0),
             Behaviour::Unsolicited => hashes.push(self.block_store.genesis),
             _ => {}

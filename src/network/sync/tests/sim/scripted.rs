@@ -12,7 +12,9 @@ use crate::sync::{PeerKey, Reconstructing, RequestId, Sync, SyncEvent};
 use crate::testing::ms;
 
 fn new_host(number: usize, behaviour: Behaviour, store: &BlockStore) -> Host {
-    Host::new(number, behaviour, 0, store, Chain::new(store.genesis))
+    let mut host = Host::new(number, behaviour, 0, store, Chain::new(store.genesis));
+    host.sends_ranges = true;
+    host
 }
 
 impl World {

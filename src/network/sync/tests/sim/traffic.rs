@@ -37,7 +37,9 @@ impl World {
         time: Range<u64>,
         bytes: u64,
     ) {
-        if let Message::Headers { request, .. } | Message::Blocks { request, .. } = message
+        if let Message::Headers { request, .. }
+        | Message::Range { request, .. }
+        | Message::Blocks { request, .. } = message
             && let Some(open) = self.hosts[host].open_requests.get_mut(request)
         {
             open.transit = Some((time, bytes));

@@ -87,6 +87,9 @@ pub(crate) struct Report {
     pub deepest_reorg: u32,
     pub(crate) presyncs: u64,
     pub bans: u64,
+    /// Blocks that have arrived in ranges.
+    pub(crate) range_blocks: usize,
+    pub(crate) max_range_bytes: usize,
     /// Ticks at which a response was still arriving.
     pub(crate) slow_responses: u64,
     pub(crate) max_requests: usize,
@@ -104,6 +107,8 @@ impl Report {
         self.deepest_reorg = self.deepest_reorg.max(other.deepest_reorg);
         self.presyncs += other.presyncs;
         self.bans += other.bans;
+        self.range_blocks += other.range_blocks;
+        self.max_range_bytes = self.max_range_bytes.max(other.max_range_bytes);
         self.slow_responses += other.slow_responses;
         self.max_requests = self.max_requests.max(other.max_requests);
         self.max_validating = self.max_validating.max(other.max_validating);
@@ -497,6 +502,9 @@ fn size_of(block_store: &BlockStore, message: &Message) -> u64 {
         Message::Block { is_full: false, .. } => 150,
         Message::GetHeaders { locator, .. } => 50 + 32 * locator.len() as u64,
         Message::Headers { headers, .. } => 50 + 80 * headers.len() as u64,
+        Message::Range { hashes, .. } => {
+            50 + hashes.iter().map(|hash| block_store.deflated_size(hash)).sum::<u64>()
+        }
         Message::GetBlocks { hashes, .. } => 50 + 32 * hashes.len() as u64,
         Message::Blocks { hashes, .. } => {
             let bodies = hashes.iter().map(|hash| block_store.get(hash).bytes);
