@@ -22,6 +22,8 @@ proto: Any = grpc.protos("quarry.proto")
 
 MAX_FRAME_BYTES = 8 << 20
 REQUEST_SECONDS = 30
+# More than any number of nodes. This peer may be a node's only link, so it must prune none.
+MESH_SIZE = 1 << 20
 
 
 async def read_frame(stream: INetStream) -> bytes:
@@ -52,9 +54,9 @@ class Wire:
         self.net = chain_id[:8].hex()
         self.router = AnonymousRouter(
             [PROTOCOL_ID_V11],
-            degree=6,
-            degree_low=4,
-            degree_high=12,
+            degree=MESH_SIZE,
+            degree_low=MESH_SIZE,
+            degree_high=MESH_SIZE,
             heartbeat_interval=1,
             # py-libp2p's message cache ignores `message_id`, so IHAVE would advertise wrong IDs.
             gossip_window=0,

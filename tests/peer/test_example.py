@@ -7,7 +7,11 @@ import subprocess
 import pytest
 import trio
 from harness import ADDRESS, PEER, WAIT_SECONDS, wait_for
+from libp2p import new_host
+from libp2p.peer.id import ID
+from libp2p.pubsub.gossipsub import PROTOCOL_ID_V11
 from peer import PeerError, main
+from protocol import Wire
 from spec import Spec
 
 
@@ -37,6 +41,21 @@ def test_peer_syncs_mines_relays_and_follows_reorg(start_node, start_peer):
         assert [connection["subver"] for connection in node.peers()] == ["example"]
     peer.process.send_signal(signal.SIGINT)
     assert peer.process.wait(WAIT_SECONDS) == 0
+
+
+@pytest.mark.parametrize("grafted", [0, 14])
+def test_peer_keeps_each_of_14_nodes_in_its_mesh(grafted):
+    async def check():
+        wire = Wire(new_host(), bytes(32))
+        topic = wire.full_name("txs")
+        nodes = [ID(bytes([number])) for number in range(14)]
+        wire.pubsub.peer_topics[topic] = set(nodes)
+        wire.router.peer_protocol.update(dict.fromkeys(nodes, PROTOCOL_ID_V11))
+        wire.router.mesh[topic] = set(nodes[:grafted])
+        wire.router.mesh_heartbeat()
+        assert wire.router.mesh[topic] == set(nodes)
+
+    trio.run(check)
 
 
 def test_peer_follows_exponential_retargeting(node, start_node, start_peer, tmp_path):
