@@ -1,7 +1,8 @@
-//! Finds the mesh peers whose block gossip has stopped although their connection works.
+//! Disconnects the peers whose gossip has stopped although their connection works.
 //!
-//! We learn of a peer's new tip in two ways: by gossip, and from the status message that peers
-//! exchange. If only the status reports new tips, the peer's gossip stream is probably broken.
+//! The connection handler reports a stream that fails on our side. A failure on the peer's side
+//! shows only in its tips, of which we learn by gossip and from its status. If only the status
+//! reports new tips, the peer's gossip stream is probably broken.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use quarry_core::primitives::BlockHash;
 use quarry_core::util::log;
 
 use crate::context::Context;
+use crate::relay::gossip::StreamFailure;
 
 /// How much later than a peer's status its gossip may deliver the same block.
 const GOSSIP_GRACE: Duration = Duration::from_secs(3);
@@ -18,6 +20,16 @@ const GOSSIP_GRACE: Duration = Duration::from_secs(3);
 const MAX_MISSED: u32 = 3;
 /// Gossip counts as broken only after a silence of at least this many target spacings.
 const MIN_SILENT_SPACINGS: u64 = 10;
+
+/// Disconnects a peer whose gossip stream has failed, so that it notices and can reconnect. This is
+/// not misbehavior: an honest peer's response to our IWANT can exceed the size of an RPC.
+pub(super) fn on_stream_failed(ctx: &mut Context, id: PeerId, failure: &StreamFailure) {
+    if ctx.may_log_misbehavior() {
+        log::warn!(peer = %id, reason = %failure, "gossip stream failed; disconnecting");
+    }
+    ctx.counters.silent_links.fetch_add(1, Ordering::Relaxed);
+    ctx.disconnect(id);
+}
 
 /// Records which peers have delivered block gossip, including duplicates.
 fn record_deliveries(ctx: &mut Context, now: Duration) {

@@ -21,11 +21,19 @@ pub(crate) use transactions::TransactionRelay;
 
 use crate::context::Context;
 use crate::limits::ignored_quota;
-use crate::relay::gossip::{Inbox, Incoming, Kind};
+use crate::relay::gossip::{GossipEvent, Inbox, Incoming, Kind};
+
+/// Handles an event of the gossip behaviour.
+pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: GossipEvent) {
+    match event {
+        GossipEvent::Gossipsub(event) => on_gossipsub_event(ctx, inbox, event),
+        GossipEvent::StreamFailed(peer, failure) => liveness::on_stream_failed(ctx, peer, &failure),
+    }
+}
 
 /// Handles a gossipsub event. A message is queued, and later gets exactly one [`report`]. That
 /// follows its validation, unless we are overloaded and ignore the message without a penalty.
-pub(crate) fn on_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
+fn on_gossipsub_event(ctx: &mut Context, inbox: &mut Inbox, event: Event) {
     match event {
         Event::Message { propagation_source: source, message_id: id, message } => {
             if let Some(peer) = ctx.peers.get_mut(&source) {

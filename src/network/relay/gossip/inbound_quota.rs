@@ -8,7 +8,7 @@
 //! `duplicate_cache_time` and `history_length` bound them only by age, and
 //! `max_ihave_messages_heartbeat` applies to each peer.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{Hash, Hasher, RandomState};
 use std::ops::{Deref, DerefMut};
 use std::task::{Context, Poll};
@@ -25,6 +25,7 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, gossipsub};
 use quarry_core::util::TokenBucket;
 
+use super::handler::{Handler, HandlerEvent, StreamFailure};
 use super::no_ip_tracking::forward_without_ip;
 use super::send_window::{SendWindow, Upgrade, idontwant};
 use super::settings::message_id;
@@ -32,8 +33,6 @@ use super::{GossipBehaviour, Topics};
 use crate::discovery::{ip_of, is_local};
 use crate::limits::{gossip_state_quota, shared_gossip_state_quota};
 use crate::timer::Clock;
-
-type HandlerEvent = THandlerOutEvent<GossipBehaviour>;
 
 /// The bytes that gossipsub retains for each message during the two minutes of its duplicate cache.
 const MESSAGE_COST: usize = 512;
@@ -60,6 +59,14 @@ const HEEDED_SCORE: f64 = f64::INFINITY;
 /// The application score that all peers have otherwise.
 const NEUTRAL_SCORE: f64 = 0.0;
 
+/// An event of the gossip behaviour.
+#[derive(Debug)]
+pub(crate) enum GossipEvent {
+    Gossipsub(gossipsub::Event),
+    /// A connection to this peer no longer carries gossip.
+    StreamFailed(PeerId, StreamFailure),
+}
+
 /// Gossipsub, behind quotas for public inbound peers.
 pub(crate) struct InboundQuota {
     inner: GossipBehaviour,
@@ -79,6 +86,8 @@ pub(crate) struct InboundQuota {
     upgrade: Option<Upgrade>,
     /// All peers that have delivered block gossip. Gossipsub reports only the first for a message.
     pub(crate) block_senders: HashSet<PeerId>,
+    /// The failed streams that we have yet to report.
+    failures: VecDeque<(PeerId, StreamFailure)>,
     clock: Clock,
 }
 
@@ -94,6 +103,7 @@ impl InboundQuota {
             drained_at: Duration::ZERO,
             upgrade: None,
             block_senders: HashSet::new(),
+            failures: VecDeque::new(),
             clock: Clock::start(),
         }
     }
@@ -268,8 +278,8 @@ impl DerefMut for InboundQuota {
 }
 
 impl NetworkBehaviour for InboundQuota {
-    type ConnectionHandler = THandler<GossipBehaviour>;
-    type ToSwarm = gossipsub::Event;
+    type ConnectionHandler = Handler;
+    type ToSwarm = GossipEvent;
 
     fn handle_established_inbound_connection(
         &mut self,
@@ -280,7 +290,7 @@ impl NetworkBehaviour for InboundQuota {
     ) -> Result<THandler<Self>, ConnectionDenied> {
         let handler = self.inner.handle_established_inbound_connection(id, peer, local, remote)?;
         if ip_of(remote).is_some_and(is_local) {
-            return Ok(handler);
+            return Ok(Handler::new(handler));
         }
         // Gossipsub queues up to 20,000 IDONTWANT messages (6 MB) for a peer that does not read. It
         // keeps the first protocol version that is reported for a peer, so report version 1.1,
@@ -291,7 +301,7 @@ impl NetworkBehaviour for InboundQuota {
             self.inner.on_connection_handler_event(peer, id, HandlerEvent::PeerKind(version.kind));
         }
         self.add_quota(self.clock.now(), id, peer);
-        Ok(handler)
+        Ok(Handler::new(handler))
     }
 
     fn handle_established_outbound_connection(
@@ -302,15 +312,21 @@ impl NetworkBehaviour for InboundQuota {
         role: Endpoint,
         port_use: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.inner.handle_established_outbound_connection(id, peer, address, role, port_use)
+        let handler =
+            self.inner.handle_established_outbound_connection(id, peer, address, role, port_use)?;
+        Ok(Handler::new(handler))
     }
 
     fn on_connection_handler_event(
         &mut self,
         peer: PeerId,
         id: ConnectionId,
-        mut event: HandlerEvent,
+        event: THandlerOutEvent<Self>,
     ) {
+        let mut event = match event {
+            Ok(event) => event,
+            Err(failure) => return self.failures.push_back((peer, failure)),
+        };
         if let HandlerEvent::Message { rpc, .. } = &mut event {
             let now = self.clock.now();
             let blocks_topic = self.topics.blocks.hash();
@@ -343,7 +359,10 @@ impl NetworkBehaviour for InboundQuota {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        self.inner.poll(context)
+        if let Some((peer, failure)) = self.failures.pop_front() {
+            return Poll::Ready(ToSwarm::GenerateEvent(GossipEvent::StreamFailed(peer, failure)));
+        }
+        self.inner.poll(context).map(|event| event.map_out(GossipEvent::Gossipsub))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Gossipsub support that is independent of the event loop.
 //!
 //! - `settings`: topics, gossipsub configuration and peer scoring.
+//! - `handler`: reports a connection that has stopped carrying gossip.
 //! - `inbox`: keeps received blocks and transactions in order.
 //! - `outbox`: transaction batching.
 //! - `orphans`: block announcements that wait for their parent.
@@ -10,6 +11,7 @@
 //! - `send_window`: the part of that bound which concerns the send queues.
 //! - `no_ip_tracking`: hides peer IPs from gossipsub.
 
+mod handler;
 mod inbound_quota;
 mod inbox;
 mod no_ip_tracking;
@@ -22,7 +24,8 @@ mod settings;
 mod tests;
 mod validation_quota;
 
-pub(crate) use inbound_quota::InboundQuota;
+pub(crate) use handler::StreamFailure;
+pub(crate) use inbound_quota::{GossipEvent, InboundQuota};
 pub(crate) use inbox::{Inbox, Incoming, Kind};
 pub(crate) use orphans::{Orphan, Orphans};
 pub(crate) use outbox::{Batch, Outbox};

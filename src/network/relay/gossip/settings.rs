@@ -22,10 +22,12 @@ pub(crate) type GossipBehaviour =
 
 /// Length of a message ID, in bytes.
 pub(super) const ID_BYTES: usize = 20;
-/// Maximum RPC frame size. A message within 8 KiB of the limit permanently breaks the stream,
-/// because gossipsub checks its read buffer instead of the frame. We stay far below: at most 448
-/// KiB for a block and about 128 KiB for a transaction batch.
+/// The size up to which we accept every RPC. Other implementations fill it when they respond to an
+/// IWANT. We send far less: at most 448 KiB for a block and about 128 KiB for a transaction batch.
 const MAX_FRAME: usize = 1 << 20;
+/// Gossipsub applies its size limit to the read buffer instead of the frame. That buffer also holds
+/// the length prefix, and up to 8 KiB of the next frame.
+const MAX_READ_BUFFER: usize = MAX_FRAME + (9 << 10);
 /// Maximum size of a received message on the blocks topic.
 const MAX_BLOCKS_MESSAGE: usize = 512 << 10;
 /// Maximum size of a received message on the transactions topic.
@@ -33,7 +35,8 @@ const MAX_TXS_MESSAGE: usize = 128 << 10;
 /// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
 /// single transactions propagate only in blocks.
 pub(super) const MAX_TRANSACTION_MESSAGE: usize = 112 << 10;
-/// Maximum message IDs in one control message.
+/// Maximum message IDs in one control message that we send. We accept as many messages in one RPC,
+/// because other implementations bundle their response to an IWANT.
 const MAX_CONTROL_IDS: usize = 600;
 /// Maximum size of received control data, in bytes.
 const MAX_CONTROL_BYTES: usize = 64 << 10;
@@ -145,12 +148,12 @@ fn config(topics: &Topics) -> Result<Config, NetworkError> {
         // Forward a message only after we report its validation result.
         .validate_messages()
         .message_id_fn(|message| message_id(&message.topic, &message.data))
-        .max_transmit_size(MAX_FRAME)
+        .max_transmit_size(MAX_READ_BUFFER)
         .max_transmit_size_for_topic(MAX_BLOCKS_MESSAGE, topics.blocks.hash())
         .max_transmit_size_for_topic(MAX_TXS_MESSAGE, topics.transactions.hash())
         .max_control_messages_sent(MAX_CONTROL_IDS)
         .max_control_message_size(MAX_CONTROL_BYTES)
-        .max_publish_messages(64)
+        .max_publish_messages(MAX_CONTROL_IDS)
         .heartbeat_interval(HEARTBEAT)
         .heartbeat_initial_delay(Duration::from_millis(500))
         .mesh_n(MESH_SIZE)
@@ -235,7 +238,60 @@ fn topic_score(weights: &TopicWeights) -> TopicScoreParams {
 
 #[cfg(test)]
 mod tests {
+    use futures::StreamExt;
+    use futures::io::Cursor;
+    use libp2p::core::{InboundUpgrade, UpgradeInfo};
+    use libp2p::swarm::{ConnectionHandler, ConnectionId, NetworkBehaviour};
+    use libp2p::{Multiaddr, PeerId};
+    use prost::Message as _;
+
     use super::*;
+
+    #[derive(prost::Message)]
+    struct Rpc {
+        #[prost(message, repeated, tag = "2")]
+        publish: Vec<Message>,
+    }
+
+    #[derive(Clone, prost::Message)]
+    struct Message {
+        #[prost(bytes, tag = "2")]
+        data: Vec<u8>,
+    }
+
+    fn bundle(messages: usize, bytes_each: usize) -> Rpc {
+        Rpc { publish: vec![Message { data: vec![0; bytes_each] }; messages] }
+    }
+
+    /// The number of `rpcs` that gossipsub reads from one stream before an error.
+    async fn count_accepted(rpcs: &[&Rpc]) -> usize {
+        let mut gossip = build(&Topics::new(&ChainId::ZERO)).unwrap();
+        let (id, address) = (ConnectionId::new_unchecked(0), Multiaddr::empty());
+        let handler =
+            gossip.handle_established_inbound_connection(id, PeerId::random(), &address, &address);
+        let upgrade = handler.unwrap().listen_protocol().upgrade().clone().left().unwrap();
+        let version = upgrade.protocol_info().remove(0);
+        let bytes: Vec<_> =
+            rpcs.iter().flat_map(|rpc| rpc.encode_length_delimited_to_vec()).collect();
+        let (events, _) = upgrade.upgrade_inbound(Cursor::new(bytes), version).await.unwrap();
+        events.take_while(|event| std::future::ready(event.is_ok())).count().await
+    }
+
+    #[tokio::test]
+    async fn whole_response_to_an_iwant_is_accepted_in_one_rpc() {
+        let requested = config(&Topics::new(&ChainId::ZERO)).unwrap().max_control_messages_sent();
+        assert_eq!(count_accepted(&[&bundle(requested, 200)]).await, 1);
+        assert_eq!(count_accepted(&[&bundle(requested + 1, 200)]).await, 0);
+    }
+
+    /// Covers libp2p pitfall 1.
+    #[tokio::test]
+    async fn rpc_of_the_maximum_size_is_accepted_with_more_behind_it() {
+        let full = bundle(16, MAX_FRAME / 16 - 8);
+        assert_eq!(full.encoded_len(), MAX_FRAME);
+        assert_eq!(count_accepted(&[&full, &full, &full]).await, 3);
+        assert_eq!(count_accepted(&[&bundle(17, MAX_FRAME / 16)]).await, 0);
+    }
 
     /// P11: the message ID depends on both the topic and the content.
     ///
