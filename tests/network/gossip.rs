@@ -1,6 +1,7 @@
 //! The fast route: what a node gossips to which peer, and in which order.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use libp2p::identity::Keypair;
@@ -15,7 +16,7 @@ use test_support::block::{signed, to_us};
 use test_support::node::{Node, OwnCoin, agree, all_hold, holds_within, pay, spec, until};
 
 use crate::fixture::settle;
-use crate::mock_peer::{MockPeer, Responder, Rpc, honest, status};
+use crate::mock_peer::{Control, IHave, MockPeer, Responder, Rpc, honest, status};
 
 /// Less than the interval of the status poll, which would hide a failure.
 const BEFORE_THE_POLL: Duration = Duration::from_secs(20);
@@ -193,6 +194,111 @@ async fn no_transaction_returns_to_its_source() {
     until("the observer has all", || received(&observer).iter().flatten().count() == 4).await;
     settle().await;
     assert_eq!(received(&source).iter().flatten().count(), 0);
+    node.stop().await;
+}
+
+/// Only some digests are current, as on a network whose mempool changes between the statuses.
+#[tokio::test(flavor = "multi_thread")]
+async fn joining_node_sends_its_peers_a_status_instead_of_their_mempool() {
+    let (miner, node) = (start(&[]).await, start(&[]).await);
+    let payment = Arc::new(pay(miner.mine_coins(0, 1).await[0], 1_000));
+    let has_all_peers = Arc::new(AtomicBool::new(false));
+    let mut peers = Vec::new();
+    let current = payment.txid().as_bytes().first_chunk().copied().map(u64::from_be_bytes);
+    let current = current.expect("a txid has more than 8 bytes");
+    for digest in [1, 2, current, current] {
+        let serve = with_this_digest(&miner, digest);
+        let (payment, has_all_peers) = (Arc::clone(&payment), Arc::clone(&has_all_peers));
+        let serve = Arc::new(move |request: &Request| match request {
+            Request::Mempool(_) if !has_all_peers.load(Ordering::Relaxed) => {
+                Some(Response::RateLimited)
+            }
+            Request::Mempool(_) => Some(Response::Mempool(MempoolPage {
+                transactions: vec![Arc::clone(&payment)],
+                ..MempoolPage::default()
+            })),
+            other => serve(other),
+        });
+        peers.push(subscribe(&node, serve).await);
+        agree("the coins arrive", &[&node, &miner]).await;
+    }
+    until("the handshakes end", || node.peers() == peers.len()).await;
+    has_all_peers.store(true, Ordering::Relaxed);
+    all_hold("the download", 1, &[&node]).await;
+
+    let has_it = |it: &Request| matches!(it, Request::Status(it) if it.mempool_digest > Some(0));
+    let notified = || peers.iter().filter(|peer| requests(peer, has_it) > 0).count();
+    let are_notified = async || notified() >= peers.len() - 1;
+    assert!(holds_within(BEFORE_THE_POLL, are_notified).await, "all but the source get a status");
+    settle().await;
+    assert_eq!(peers.iter().flat_map(received).flatten().count(), 0);
+    node.stop().await;
+    miner.stop().await;
+}
+
+/// ```text
+/// far_left ── left ── bridge ── right ── far_right     the bridge starts last
+/// ```
+#[tokio::test(flavor = "multi_thread")]
+async fn joining_node_bridges_two_groups_with_different_mempools() {
+    let (left, right) = (start(&[]).await, start(&[]).await);
+    let (far_left, far_right) = (start(&[&left]).await, start(&[&right]).await);
+    let coins = left.mine_coins(0, 2).await;
+    for height in 1..=left.tip().0 {
+        let reader = left.chain.reader();
+        let hash = reader.hash_at(height).expect("the block is active");
+        right.submit(&reader.block(&hash).expect("it is readable").expect("it is stored")).await;
+    }
+    agree("the coins arrive", &[&left, &right, &far_left, &far_right]).await;
+    for (node, coin) in [&left, &right].into_iter().zip(coins) {
+        node.mempool.submit(pay(coin, 1_000), TxSource::Local).await.expect("it is valid");
+    }
+    all_hold("each group has its payment", 1, &[&far_left, &far_right]).await;
+
+    let bridge = start(&[&left, &right]).await;
+    let nodes = [far_left, left, bridge, right, far_right];
+    for node in &nodes {
+        let has_both = async || node.mempool.info().await.is_ok_and(|info| info.count == 2);
+        assert!(holds_within(BEFORE_THE_POLL, has_both).await);
+    }
+    for node in nodes {
+        node.stop().await;
+    }
+}
+
+/// A node requests up to 600 messages in one IWANT, and a peer may bundle its response.
+#[tokio::test(flavor = "multi_thread")]
+async fn bundle_of_600_messages_reaches_the_mempool() {
+    let node = start(&[]).await;
+    let coins = node.mine_coins(0, 600).await;
+    let mut peer = subscribe(&node, honest(node.chain.reader())).await;
+    let messages = coins.iter().flat_map(|coin| batch(&node, &[pay(*coin, 1_000)]).publish);
+    assert!(peer.gossip(&Rpc { publish: messages.collect(), ..Rpc::default() }).await);
+    all_hold("all payments arrive", 600, &[&node]).await;
+    assert!(!peer.is_closed());
+    node.stop().await;
+}
+
+/// Covers libp2p pitfall 2.
+#[tokio::test(flavor = "multi_thread")]
+async fn rpc_beyond_a_limit_closes_the_connection_instead_of_silencing_the_peer() {
+    let node = start(&[]).await;
+    let txs = topic(&node, "txs");
+    let bundle = |count, bytes| {
+        let messages = (0..count).flat_map(|_| Rpc::message(&txs, vec![0; bytes]).publish);
+        Rpc { publish: messages.collect(), ..Rpc::default() }
+    };
+    let ihave = IHave { topic: Some(txs.clone()), ids: vec![vec![0; 20]; 3_000] };
+    let control = Rpc::control(Control { ihave: vec![ihave], ..Control::default() });
+    for rpc in [bundle(601, 200), bundle(17, 64 << 10), control] {
+        let mut peer = subscribe(&node, honest(node.chain.reader())).await;
+        // The node may disconnect before it has read everything.
+        peer.gossip(&rpc).await;
+        peer.closed("it no longer reads the peer's gossip").await;
+        let mesh = || node.network.status().borrow().metrics.mesh_blocks;
+        until("the peer leaves the mesh", || mesh() == 0).await;
+    }
+    assert_eq!(node.network.status().borrow().metrics.silent_links, 3);
     node.stop().await;
 }
 

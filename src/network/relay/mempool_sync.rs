@@ -8,6 +8,11 @@
 //! A comparison is due whenever there is a sign that a peer has what we lack. The periodic status
 //! poll repeats that sign for as long as the mempools differ. Peers take turns, page by page, so no
 //! transaction is downloaded twice and no peer can keep the others waiting for good.
+//!
+//! We gossip what we download, but *skip* a peer whose first comparison has not ended. A node that
+//! joins would otherwise upload the mempool to all its peers, which have it. Equal digests would
+//! not identify those peers, because each new transaction changes the digest. A skipped peer gets
+//! our status after that comparison, and fetches what it lacks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -63,8 +68,14 @@ struct Peer {
     has_gap: bool,
     /// Whether this is one of our first peers, and its mempool may still have what we lack.
     is_awaited: bool,
+    /// When the first comparison ended, or the peer's digest made it unnecessary.
+    compared_at: Option<Duration>,
+    /// Whether we have left the peer out of our gossip of a download, and owe it a status.
+    is_skipped: bool,
     /// When we first requested a page.
     first_request: Option<Duration>,
+    /// When we last requested a page.
+    last_request: Duration,
     /// Our tip when we last found transactions here that we could not accept.
     rejected_at_tip: Option<BlockHash>,
     next_page: Option<NextPage>,
@@ -114,6 +125,7 @@ impl Peer {
             self.due = None;
             self.next_page = None;
             self.is_awaited = false;
+            self.compared_at.get_or_insert(now);
         }
     }
 
@@ -128,6 +140,7 @@ impl Peer {
         }
         self.pages.charge(1);
         self.first_request.get_or_insert(now);
+        self.last_request = now;
         self.stall_at = Some(now + STALL_TIMEOUT);
         request
     }
@@ -164,7 +177,10 @@ impl MempoolSync {
             due: Some(now),
             has_gap: false,
             is_awaited,
+            compared_at: None,
+            is_skipped: false,
             first_request: None,
+            last_request: Duration::ZERO,
             rejected_at_tip: None,
             next_page: None,
             stall_at: None,
@@ -212,6 +228,9 @@ impl MempoolSync {
             peer.stall_at = None;
             peer.next_page = next.map(|after| NextPage { since: now, after });
             peer.is_awaited &= next.is_some() && !peer.is_overdue(now);
+            if next.is_none() {
+                peer.compared_at.get_or_insert(now);
+            }
         }
     }
 
@@ -231,14 +250,46 @@ impl MempoolSync {
             peer.stall_at = None;
             peer.next_page = None;
             peer.is_awaited = false;
+            peer.compared_at.get_or_insert(peer.last_request);
         }
     }
 
-    /// Whether a comparison has yet to begin or to continue.
+    /// Records that we gossip a download from `source`, and returns the peers to leave out. A basic
+    /// peer is never skipped, because a status would not make it fetch anything.
+    pub(crate) fn exclude_from_gossip(&mut self, source: PeerKey) -> Vec<PeerKey> {
+        // The download itself can end a comparison, by making our digest equal to the peer's. If the
+        // source has disconnected, we skip all peers that compare mempools.
+        let requested_at = self.peers.get(&source).map_or(Duration::ZERO, |peer| peer.last_request);
+        let mut excluded = vec![source];
+        for (key, peer) in &mut self.peers {
+            let was_compared = peer.compared_at.is_some_and(|time| time <= requested_at);
+            if *key != source && peer.digest.is_some() && !was_compared {
+                peer.is_skipped = true;
+                excluded.push(*key);
+            }
+        }
+        excluded
+    }
+
+    /// Returns the skipped peers that need our status now. Before the end of our download, a status
+    /// would make each of them request the IDs of our incomplete mempool.
+    pub(crate) fn take_status_recipients(&mut self) -> Vec<PeerKey> {
+        let mut recipients = Vec::new();
+        for (key, peer) in &mut self.peers {
+            if peer.is_skipped && peer.compared_at.is_some() {
+                peer.is_skipped = false;
+                recipients.push(*key);
+            }
+        }
+        recipients
+    }
+
+    /// Whether a comparison has yet to begin or to continue, or a skipped peer awaits our status.
     pub(crate) fn has_work(&self, tip: BlockHash) -> bool {
         self.peers.values().any(|peer| {
             peer.due.is_some()
                 || peer.next_page.is_some()
+                || peer.is_skipped
                 || peer.rejected_at_tip.is_some_and(|old_tip| old_tip != tip)
         })
     }
@@ -386,6 +437,51 @@ mod tests {
         assert_eq!([0, 1].map(|now| turn(&mut sync, now)), [Some(0), None]);
         sync.on_page(ms(2), PeerKey(0), None);
         assert_eq!(sync.next_request(ms(2), 2, TIP), None);
+        assert!(!sync.has_work(TIP));
+    }
+
+    #[test]
+    fn download_is_gossiped_only_to_empty_basic_and_compared_peers() {
+        let mut sync = with_peers(&[Some(2), Some(2), Some(3), Some(EMPTY_MEMPOOL_DIGEST), None]);
+        assert_eq!(turn(&mut sync, 0), Some(0));
+        assert_eq!(sync.exclude_from_gossip(PeerKey(0)), [0, 1, 2].map(PeerKey));
+        sync.on_page(ms(0), PeerKey(0), None);
+        assert_eq!(compare_all(&mut sync, 0), [1, 2, 4]);
+
+        for key in 0..3 {
+            sync.on_status(ms(9_000), PeerKey(key), true, Some(4));
+        }
+        assert_eq!(turn(&mut sync, 9_000), Some(0));
+        assert_eq!(sync.exclude_from_gossip(PeerKey(0)), [PeerKey(0)], "a later repair");
+    }
+
+    /// The mempool has its new digest before the network task has the result of the validation.
+    #[test]
+    fn download_that_makes_the_digests_equal_is_not_gossiped() {
+        let mut sync = with_peers(&[Some(2); 3]);
+        assert_eq!(turn(&mut sync, 0), Some(0));
+        assert_eq!(sync.next_request(ms(1), 2, TIP), None);
+        assert_eq!(sync.exclude_from_gossip(PeerKey(0)), [0, 1, 2].map(PeerKey));
+        assert_eq!(sync.take_status_recipients(), [1, 2].map(PeerKey));
+    }
+
+    #[test]
+    fn skipped_peer_gets_one_status_however_its_first_comparison_ends() {
+        let mut sync = with_peers(&[Some(2), Some(3), Some(4), Some(5)]);
+        assert_eq!(turn(&mut sync, 0), Some(0));
+        assert_eq!(sync.exclude_from_gossip(PeerKey(0)).len(), 4);
+        sync.on_page(ms(0), PeerKey(0), None);
+        assert_eq!(turn(&mut sync, 0), Some(1));
+        sync.on_page(ms(1), PeerKey(1), Some(CURSOR));
+        assert_eq!(turn(&mut sync, 1), Some(2));
+        assert_eq!(sync.take_status_recipients(), []);
+
+        sync.on_failure(PeerKey(2));
+        // This digest may be stale, so it does not show that the peer needs no status.
+        sync.on_status(ms(1), PeerKey(3), true, Some(OURS));
+        assert_eq!(compare_all(&mut sync, 1), [1]);
+        assert!(sync.has_work(TIP));
+        assert_eq!(sync.take_status_recipients(), [1, 2, 3].map(PeerKey));
         assert!(!sync.has_work(TIP));
     }
 

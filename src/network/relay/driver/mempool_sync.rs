@@ -31,8 +31,8 @@ use crate::wire::{
     EMPTY_MEMPOOL_DIGEST, MempoolCursor, MempoolFilter, MempoolRequest, Request, Response, Status,
 };
 
-/// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
-/// but a freshly started node should not echo a whole mempool.
+/// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them.
+/// They fetch the remainder by mempool sync, which sends nothing that they have.
 const MAX_ANNOUNCED_PER_PAGE: usize = 1_000;
 /// We do not compare mempools with a peer that lacks blocks with more than this many transactions.
 /// They are still in its mempool, so we would download them all. With a limit of zero, blocks in
@@ -74,13 +74,14 @@ impl MempoolSyncDriver {
         self.schedule.has_work(ctx.chain.reader().tip().hash)
     }
 
-    /// Requests a page from the peer whose turn it is, if any.
+    /// Requests a page from the peer whose turn it is, if any, and schedules the statuses for the
+    /// peers that our gossip has skipped.
     pub(crate) fn request_page(&mut self, ctx: &mut Context, relay: &TransactionRelay) {
         let now = ctx.now();
         let tip = ctx.chain.reader().tip().hash;
-        let Some(PageRequest { peer: key, after, has_gap }) =
-            self.schedule.next_request(now, ctx.mempool.digest(), tip)
-        else {
+        let request = self.schedule.next_request(now, ctx.mempool.digest(), tip);
+        self.report_to_skipped_peers(ctx);
+        let Some(PageRequest { peer: key, after, has_gap }) = request else {
             return;
         };
         let Some((&id, peer)) = ctx.peers.iter().find(|(_, peer)| peer.key == key) else {
@@ -112,6 +113,14 @@ impl MempoolSyncDriver {
                 Err(MempoolStopped) => TaskResult::MempoolStopped,
             }
         });
+    }
+
+    fn report_to_skipped_peers(&mut self, ctx: &mut Context) {
+        for key in self.schedule.take_status_recipients() {
+            if let Some(id) = ctx.peers.by_key(key) {
+                ctx.schedule_status(&id, Duration::ZERO);
+            }
+        }
     }
 
     /// Handles the response to a request for a page, its IDs or its transactions.
@@ -208,7 +217,9 @@ impl MempoolSyncDriver {
                 peer.schedule_status(now);
             }
         }
-        relay.announce(page.new, Some(key));
+        if !page.new.is_empty() {
+            relay.announce(page.new, &self.schedule.exclude_from_gossip(key));
+        }
         self.schedule.on_page(ctx.now(), key, page.next);
     }
 }

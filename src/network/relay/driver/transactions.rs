@@ -150,7 +150,7 @@ impl TransactionRelay {
             ctx.swarm.behaviour_mut().gossip.on_batch_sent(&id, bytes);
         } else {
             let excluded = if has_quota { source_key } else { None };
-            self.announce(result.new, excluded);
+            self.announce(result.new, excluded.as_slice());
         }
     }
 
@@ -185,14 +185,10 @@ impl TransactionRelay {
         self.outbox.add(transaction, source.as_slice());
     }
 
-    /// Gossips transactions to all peers but their `source`.
-    pub(super) fn announce(
-        &mut self,
-        transactions: Vec<Arc<Transaction>>,
-        source: Option<PeerKey>,
-    ) {
+    /// Gossips transactions to all peers but the `excluded` ones.
+    pub(super) fn announce(&mut self, transactions: Vec<Arc<Transaction>>, excluded: &[PeerKey]) {
         for transaction in transactions {
-            self.outbox.add(transaction, source.as_slice());
+            self.outbox.add(transaction, excluded);
         }
     }
 
