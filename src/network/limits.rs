@@ -126,7 +126,7 @@ pub(super) const MAX_TRANSACTION_BYTES: usize = 8 << 20;
 pub(super) const MIN_BATCH_COST: usize = 4 << 10;
 /// Capacity of the command channel from handles to the network task.
 pub(super) const COMMAND_BUFFER: usize = 32;
-/// Block download window: two full requests to each of four peers. Sync also limits the window in
+/// Block download window: eight full requests. Sync also limits the window in
 /// bytes, since large blocks would use too much memory.
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 

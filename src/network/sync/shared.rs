@@ -15,12 +15,13 @@ use super::presync::HeadersPresync;
 use super::ranges::Ranges;
 use super::timeouts::{Deadline, stall_timeout};
 use super::types::{ChainSnapshot, PeerKey, PeerStatus, RequestId, SyncAction, SyncMisbehavior};
-use crate::limits::{STALL_TIMEOUT, chain_quota};
+use crate::limits::{MAX_SERVING_PER_PEER, STALL_TIMEOUT, chain_quota};
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
-/// Maximum block requests in flight per peer: one being served and one in transit.
-const MAX_REQUESTS_PER_PEER: usize = 2;
+/// Maximum block requests in flight per peer: all that it serves at once, except for one request
+/// for headers. Each stream starts with a small window, so fewer leave a distant peer's link idle.
+const MAX_REQUESTS_PER_PEER: usize = MAX_SERVING_PER_PEER - 1;
 /// A response faster than this doubles the peer's request size.
 const FAST_RESPONSE: Duration = Duration::from_secs(1);
 /// Minimum request size in bytes. Below it, size is not what makes a response slow.
