@@ -449,6 +449,12 @@ impl ChainReader {
         self.store().hashes_ending_in(tail, count)
     }
 
+    /// Returns up to `count` IDs of confirmed transactions that are displayed with `tail` at the
+    /// end. It reads the latest state, even on a view.
+    pub fn txids_ending_in(&self, tail: &[u8], count: usize) -> Result<Vec<Txid>, StorageError> {
+        self.store().txids_ending_in(tail, count)
+    }
+
     /// Reads a block's consensus serialization.
     ///
     /// # Errors

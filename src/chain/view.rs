@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use quarry_core::primitives::{BlockHash, BlockHeader, Txid, Work};
+use quarry_core::primitives::{BlockHash, BlockHeader, Work};
 
 use super::archive::Archive;
 use super::block_index::BlockIndex;
-use super::reader::ChainReader;
-use crate::storage::{StorageError, Store};
+use crate::storage::Store;
 
 /// The tip of the active chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,13 +79,5 @@ impl View {
             let archive = Archive::new(Arc::clone(store));
             archive.ok_or_reject_writes(self.snapshot.hash_at(height)).flatten()
         }
-    }
-}
-
-impl ChainReader {
-    /// Returns up to `count` IDs of confirmed transactions that are displayed with `tail` at the
-    /// end. It reads the latest state, even on a view.
-    pub fn txids_ending_in(&self, tail: &[u8], count: usize) -> Result<Vec<Txid>, StorageError> {
-        self.store().txids_ending_in(tail, count)
     }
 }

@@ -1,11 +1,11 @@
-//! Scans of the active chain: its blocks in order of height, which is several times faster than a
-//! lookup per block, and its txids.
+//! Reads the active chain in order of height, which is several times faster than a lookup per
+//! block.
 
 use std::iter::Peekable;
 use std::ops::Range;
 
-use quarry_core::primitives::{BlockHash, Decode, Txid};
-use rocksdb::{IteratorMode, PrefixRange};
+use quarry_core::primitives::BlockHash;
+use rocksdb::IteratorMode;
 
 use super::blocks::parse_hash;
 use super::{Entry, Store};
@@ -47,24 +47,6 @@ impl Store {
             let hints = advance_to(&mut bodies, &keys::hints(height, &hash)).unwrap_or_default();
             Ok(StoredBlock { hash, body, hints })
         })
-    }
-
-    /// Returns up to `count` IDs of confirmed transactions that are displayed with `tail` at the end.
-    pub(crate) fn txids_ending_in(
-        &self,
-        tail: &[u8],
-        count: usize,
-    ) -> Result<Vec<Txid>, StorageError> {
-        // A txid is displayed in reverse, so the tail is the start of the key.
-        let prefix = PrefixRange(tail.iter().rev().copied().collect::<Vec<_>>());
-        self.entries_within(column::TRANSACTIONS, prefix, IteratorMode::Start)
-            .take(count)
-            .map(|entry| {
-                let (key, _) = entry?;
-                <Txid as Decode>::from_bytes(&key)
-                    .map_err(|_| StorageError::malformed(column::TRANSACTIONS, &key))
-            })
-            .collect()
     }
 }
 

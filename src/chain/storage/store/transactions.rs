@@ -8,10 +8,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use itertools::Either;
-use quarry_core::primitives::{BlockHash, Transaction, TxOffsets, Txid};
+use quarry_core::primitives::{BlockHash, Decode, Transaction, TxOffsets, Txid};
 use quarry_core::util::limits::small_in_unit_tests;
 use quarry_core::util::sync::lock;
-use rocksdb::DBPinnableSlice;
+use rocksdb::{DBPinnableSlice, IteratorMode, PrefixRange};
 
 use super::Store;
 use crate::storage::checksum;
@@ -57,6 +57,24 @@ struct LastBlock {
 type BodyEntry<'db> = Either<Arc<[u8]>, DBPinnableSlice<'db>>;
 
 impl Store {
+    /// Returns up to `count` IDs of confirmed transactions that are displayed with `tail` at the end.
+    pub(crate) fn txids_ending_in(
+        &self,
+        tail: &[u8],
+        count: usize,
+    ) -> Result<Vec<Txid>, StorageError> {
+        // A txid is displayed in reverse, so the tail is the start of the key.
+        let prefix = PrefixRange(tail.iter().rev().copied().collect::<Vec<_>>());
+        self.entries_within(column::TRANSACTIONS, prefix, IteratorMode::Start)
+            .take(count)
+            .map(|entry| {
+                let (key, _) = entry?;
+                <Txid as Decode>::from_bytes(&key)
+                    .map_err(|_| StorageError::malformed(column::TRANSACTIONS, &key))
+            })
+            .collect()
+    }
+
     /// Looks up the location of a confirmed transaction.
     ///
     /// # Errors
