@@ -13,7 +13,8 @@
 //! `table` holds a wallet's index. Both are further databases (`derived`) that can be deleted.
 //!
 //! Every value except the schema version ends with a CRC-32 of its column family name, key and
-//! value (`checksum`), which every read verifies.
+//! value (`checksum`), which every read verifies. Only repeated transaction lookups in a block
+//! verify the txid instead.
 //!
 //! | Column family | Key | Value |
 //! |---|---|---|
