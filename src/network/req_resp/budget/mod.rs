@@ -5,9 +5,9 @@
 //! whether a peer reads, so these rules bound what non-reading peers can hold:
 //! - Large responses share [`MAX_SERVING_BYTES`]. One peer, and one public [`NetGroup`], may use at
 //!   most a quarter.
-//! - A peer is *unproven* until it has read a large response, and again after it fails to read a
-//!   response. Unproven peers share half of the budget, with [`UNPROVEN_PER_PEER`] each. With
-//!   blocks of up to 1 MB, a new peer is therefore served alongside 19 non-reading peers, and
+//! - A peer is *unproven* until it has read a response beyond [`STREAM_WINDOW`], and again after it
+//!   fails to read one. Unproven peers share half of the budget, with [`UNPROVEN_PER_PEER`] each.
+//!   With blocks of up to 1 MB, a new peer is therefore served alongside 19 non-reading peers, and
 //!   proven peers keep the other half.
 //! - A proven peer may use a quarter. If over half of the budget is in use, or the peer has left a
 //!   response unread for [`UNREAD_TIMEOUT`], its limit drops to an equal share of one half among
@@ -50,6 +50,9 @@ const HALF: usize = MAX_SERVING_BYTES / 2;
 const QUARTER: usize = MAX_SERVING_BYTES / 4;
 /// Limit for one unproven peer, regardless of arrival order.
 const UNPROVEN_PER_PEER: usize = HALF / 20;
+/// The initial window of a Yamux stream. A response that fits is written at once, and so proves
+/// nothing. A longer one takes a round trip, during which an unproven peer gets no other blocks.
+const STREAM_WINDOW: usize = 256 << 10;
 
 // The minimum size of any response must fit, or its request would be queued forever. A block's
 // hints are smaller than the block.
@@ -187,7 +190,7 @@ struct Pools {
 pub(crate) struct ResponseBudget {
     reservations: BTreeMap<Ticket, Reservation>,
     last_ticket: u64,
-    /// Peers that have read a large response and have not failed to read any response since.
+    /// Peers that have read a long enough response and have not failed to read any since.
     proven: BTreeSet<PeerKey>,
 }
 
@@ -201,7 +204,7 @@ impl ResponseBudget {
         ticket
     }
 
-    /// Whether `peer` has read a large response, and has not failed to read one since.
+    /// Whether `peer` has read a long enough response, and has not failed to read one since.
     pub(crate) fn is_proven(&self, peer: PeerKey) -> bool {
         self.proven.contains(&peer)
     }
@@ -245,8 +248,7 @@ impl ResponseBudget {
         if let State::Unread { bytes, .. } = reservation.state {
             if delivery == Delivery::Failed {
                 self.proven.remove(&reservation.peer);
-            } else if bytes > SMALL_RESPONSE_BYTES {
-                // A smaller response fits in transport buffers, so it does not prove reading.
+            } else if bytes > STREAM_WINDOW {
                 self.proven.insert(reservation.peer);
             }
         }

@@ -45,6 +45,19 @@ fn make_proven(budget: &mut ResponseBudget, peer: u64) {
     budget.finish(ticket, Delivery::Read);
 }
 
+/// 256 blocks of 1.1 kB are just beyond the window. An unproven peer would get one such response in
+/// each round trip.
+#[test]
+fn response_that_needs_a_window_update_proves_its_reader() {
+    for (bytes, is_proof) in [(STREAM_WINDOW, false), (STREAM_WINDOW + 1, true)] {
+        let mut budget = ResponseBudget::default();
+        let ticket = request(&mut budget, 1, BLOCKS);
+        assert!(budget.next(ms(0), 1).is_some() && budget.built(ms(0), ticket, bytes));
+        budget.finish(ticket, Delivery::Read);
+        assert_eq!(budget.is_proven(PeerKey(1)), is_proof);
+    }
+}
+
 #[test]
 fn proven_peer_is_limited_to_a_quarter() {
     let mut budget = ResponseBudget::default();
