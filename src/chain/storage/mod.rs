@@ -52,9 +52,7 @@ pub(crate) use batch::Batch;
 pub use derived::DerivedBatch;
 pub use descriptors::raise_fd_limit;
 pub use error::{StorageError, mentions_disk_failure};
-pub use index::{
-    AddressTotals, BlockId, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
-};
+pub use index::{AddressTotals, BlockId, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition};
 pub use location::{network_path, path_by_id};
 pub use options::clear_block_cache;
 pub(crate) use records::{

@@ -94,7 +94,9 @@ fn request(protocol: Protocol) -> Request {
             mempool_digest: None,
             is_optional: false,
         }),
-        Protocol::Headers => Request::Headers(HeadersRequest { locator: vec![hash], stop: hash, with_blocks: false }),
+        Protocol::Headers => {
+            Request::Headers(HeadersRequest { locator: vec![hash], stop: hash, with_blocks: false })
+        }
         Protocol::Blocks => Request::Blocks { hashes: vec![hash], compact: false },
         Protocol::BlockTransactions => {
             Request::BlockTransactions(BlockTransactionsRequest::new(hash, vec![1]).unwrap())

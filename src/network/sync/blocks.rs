@@ -113,7 +113,7 @@ impl BlockSync {
         has_source && self.progress_at.is_some_and(is_recent)
     }
 
-    /// Counts the arrival of a range as progress.
+    /// Counts a range, or a part of one, as progress.
     pub(super) const fn on_range(&mut self, now: Duration) {
         self.progress_at = Some(now);
     }

@@ -111,7 +111,7 @@ fn may_request_range(shared: &Shared, key: PeerKey) -> bool {
     let Shared { snapshot, ranges, .. } = shared;
     let headers = &shared.peers[&key].headers;
     let is_entitled = match ranges.source() {
-        Some(source) => source == key && !ranges.is_full(),
+        Some(source) => source == key && ranges.wants_more(snapshot),
         None => snapshot.target_height.saturating_sub(snapshot.tip_height) as usize >= MAX_HEADERS,
     };
     is_entitled && headers.presync.is_none() && headers.next == Next::After(ranges.end(snapshot))

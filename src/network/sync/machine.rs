@@ -201,6 +201,9 @@ impl Sync {
             self.blocks.on_progress(shared, now, request, progress);
         } else if let Some(&key) = shared.requests.get(&request) {
             shared.with_peer(key, |peer| peer.headers.extend_deadline(progress.until));
+            if progress.is_receiving && shared.ranges.source() == Some(key) {
+                self.blocks.on_range(now);
+            }
         }
     }
 

@@ -49,8 +49,12 @@ impl Ranges {
         self.queue.is_empty()
     }
 
-    pub(super) const fn is_full(&self) -> bool {
-        self.bytes >= QUEUE_BYTES
+    /// Whether a further range should be requested. On a slow link, it would delay the earlier
+    /// blocks for which the queue waits.
+    pub(super) fn wants_more(&self, snapshot: &ChainSnapshot) -> bool {
+        let awaits_earlier_blocks =
+            snapshot.missing.first().is_some_and(|(height, _)| *height <= self.parent.0);
+        self.bytes < QUEUE_BYTES && !awaits_earlier_blocks
     }
 
     #[cfg(test)]

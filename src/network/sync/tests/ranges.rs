@@ -4,8 +4,9 @@ use quarry_core::primitives::BlockHeader;
 
 use super::headers::{branch, flat, work};
 use super::sim::{Behaviour, World};
-use crate::sync::{Arrivals, PeerKey, SyncMisbehavior};
+use crate::sync::{Arrivals, PeerKey, Progress, SyncMisbehavior};
 use crate::testing::ms;
+use crate::wire::limits::MAX_RANGE_BLOCKS;
 
 /// The first response to a headers request is never a range.
 const FIRST_RESPONSE: usize = 2_000;
@@ -101,7 +102,7 @@ fn late_range_of_the_only_peer_is_used() {
     let peer = sim.connect(&chain, Behaviour::Honest);
     run_to_first_range(&mut sim);
     sim.peer(peer).delay = 10_000;
-    sim.run(60_000);
+    sim.run(120_000);
     assert_joined(&mut sim, &chain);
     assert!(sim.report.range_blocks <= chain.len() - FIRST_RESPONSE);
 }
@@ -123,6 +124,27 @@ fn range_on_a_busy_slow_link_is_not_requested_twice() {
     }
     assert_eq!(sim.peer(other).headers_sent, 0);
     assert_eq!(sim.report.range_blocks, chain.len() - FIRST_RESPONSE);
+}
+
+#[test]
+fn range_that_takes_half_a_minute_is_still_a_download() {
+    let mut sim = World::scripted(flat());
+    let source = sim.connect(&branch(&[], 0, 20_000), Behaviour::Honest);
+    // The first range is requested at once, and the second one after the blocks before the first.
+    while sim.requested.get(&source) != Some(&FIRST_RESPONSE) {
+        assert!(sim.now < 10_000);
+        sim.run(sim.now + 1);
+    }
+    sim.peer(source).delay = 60_000;
+    sim.run(sim.now + 1_000);
+    while sim.now < 30_000 {
+        let now = ms(sim.now);
+        let request = *sim.in_flight.keys().next().unwrap();
+        let progress = Progress { until: now + ms(2_000), is_receiving: true };
+        sim.sync().on_progress(now, request, progress);
+        sim.run(sim.now + 100);
+    }
+    assert!(sim.sync().peer_chains(|_| true).download.is_some());
 }
 
 #[test]
@@ -216,8 +238,7 @@ fn ranges_behind_withheld_blocks_are_bounded_and_end() {
     let withheld = branch(&[], 1, 90_000);
     sim.connect(&withheld, Behaviour::SendsOnlyRanges);
     sim.run(5_000);
-    // The simulation checks the queue's size at each tick.
-    assert!(sim.report.range_blocks < 60_000, "{:?}", sim.report);
+    assert!(sim.report.range_blocks <= MAX_RANGE_BLOCKS, "only one range is requested");
     assert_eq!((sim.tip().0, sim.header_count()), (0, FIRST_RESPONSE));
 
     let chain = branch(&[], 2, 100);

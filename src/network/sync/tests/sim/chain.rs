@@ -184,6 +184,9 @@ impl Chain {
         if !self.has_header(&block.header.prev_block) {
             return Err(HeadersValidationResult::Unconnected);
         }
+        if self.invalid.contains(&block.header.prev_block) {
+            return Err(HeadersValidationResult::OnInvalid);
+        }
         if u64::from(block.header.time) > now + u64::from(block_store.spec.max_future_drift) {
             return Err(HeadersValidationResult::Future);
         }
@@ -204,6 +207,7 @@ impl Chain {
         match self.accept_header(block_store, hash, now) {
             Ok(()) => {}
             Err(HeadersValidationResult::Future) => return BlockValidationResult::Future,
+            Err(HeadersValidationResult::OnInvalid) => return BlockValidationResult::Invalid,
             Err(_) => return BlockValidationResult::UnknownParent,
         }
         if block_store.invalid_bodies.contains(hash) || self.invalid.contains(hash) {
