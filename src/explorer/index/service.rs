@@ -137,7 +137,7 @@ impl Index {
         Err(self.not_ready())
     }
 
-    /// Returns the error that tells a request how far the index is.
+    /// Returns the error that reports the progress of the index to a request.
     pub(super) fn not_ready(&self) -> RequestError {
         let progress = *lock(&self.progress);
         let tip = self.reader.tip().height;

@@ -175,7 +175,7 @@ fn stale_block_is_indexed_after_an_earlier_pass_over_the_side_branches() {
 }
 
 #[test]
-fn waiting_request_is_told_how_far_the_index_is() {
+fn waiting_request_gets_the_progress_of_the_index() {
     let start = CancellationToken::new();
     let signal = start.clone().cancelled_owned();
     let site = Site::start_after(signal, TestChain::new(), None, Config::default());

@@ -1,7 +1,7 @@
 //! Gossipsub's connection handler, extended to report a connection that has stopped carrying gossip.
 //!
-//! After an RPC that it cannot decode, gossipsub stops reading the stream. The peer is not told, and
-//! its writes succeed until they block. After five streams in one direction, gossipsub disables
+//! After an RPC that it cannot decode, gossipsub stops reading the stream. The peer gets no error,
+//! and its writes succeed until they block. After five streams in one direction, gossipsub disables
 //! itself on the connection. In both cases, pings and statuses keep working. We therefore read the
 //! inbound stream here, with gossipsub's codec, and leave only the outbound stream to gossipsub.
 //!

@@ -18,7 +18,7 @@ use crate::service::conflicts::find_conflicts;
 use crate::service::testing::Node;
 use crate::{Descriptor, Import, TxStatus, TxStore, Wallet, WalletTx};
 
-/// The numbers of the wallet's key and of a stranger's.
+/// The numbers of the wallet's key and of an external key.
 const OURS: u8 = 1;
 const THEIRS: u8 = 2;
 const MATURITY: u32 = 3;
