@@ -48,7 +48,8 @@ impl FromStr for CorsOrigin {
 #[derive(Debug, Clone)]
 pub(super) struct Grant {
     origin: HeaderValue,
-    /// Whether the origin is allowed by name, rather than by `*`.
+    /// Whether `--esplora-cors` or `--allow-host` names the origin, or it is the explorer's own.
+    /// Otherwise only `*` allows it.
     is_named: bool,
 }
 
@@ -67,13 +68,19 @@ impl Grant {
 }
 
 /// Returns the CORS grant for a request, if the request is for the API and comes from an allowed
-/// origin.
-pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<Grant> {
+/// origin. A page that the host policy takes for the explorer's own gets one too, because it may be
+/// an application on another port of the proxy's host.
+pub(super) fn cross_origin(
+    allowed: &[CorsOrigin],
+    request: &Request,
+    is_own_page: bool,
+) -> Option<Grant> {
     let origin = request.headers().get(ORIGIN)?;
     let is_named = allowed.contains(&CorsOrigin::Named(origin.to_str().ok()?.to_owned()));
     let is_allowed = is_named || allowed.contains(&CorsOrigin::Any);
     let is_for_api = request.uri().path().starts_with("/api/");
-    (is_allowed && is_for_api).then(|| Grant { origin: origin.clone(), is_named })
+    (is_allowed && is_for_api)
+        .then(|| Grant { origin: origin.clone(), is_named: is_named || is_own_page })
 }
 
 /// Whether a request comes from a page whose origin is allowed only by `*`.
@@ -113,8 +120,8 @@ impl BroadcastPolicy {
         let message = match self {
             Self::None => "Broadcasting is disabled by --esplora-broadcast none.",
             Self::Loopback if !is_local => {
-                "Only loopback clients may broadcast; start the node with --esplora-broadcast all \
-                 to allow others."
+                "Only loopback clients may broadcast, and not through a proxy; start the node with \
+                 --esplora-broadcast all to allow others."
             }
             Self::Loopback if is_from_unnamed_origin(request) => {
                 "This page may only read; name its origin with --esplora-cors to let it broadcast."

@@ -9,11 +9,11 @@ use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use quarry_core::primitives::unix_now;
-use quarry_http::{HostPolicy, Limits, PermitPool, unknown_parameter};
+use quarry_http::{HostPolicy, Limits, PermitPool};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -88,48 +88,27 @@ pub fn application(
 }
 
 fn router(site: Arc<Site>) -> Router {
-    let strict_routes = Router::new()
+    pages::routes(&site)
         .nest("/api", esplora::routes())
         .route("/healthy", get(health::healthy))
         .route("/ready", get(health::ready))
         .route("/metrics", get(metrics::metrics))
         .route("/events", get(events::events))
-        .route_layer(from_fn(check_parameters));
-    // Mail programs and chats add parameters to the links that people open, so pages accept any.
-    pages::routes(&site)
-        .merge(strict_routes)
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
 }
 
-/// Middleware that rejects unknown query parameters.
-async fn check_parameters(request: Request, next: Next) -> Response {
-    let segments: Vec<&str> = request.uri().path().split('/').skip(1).collect();
-    let known: &[&str] = match segments[..] {
-        ["events"] => &["from"],
-        ["api", "tx"] | ["api", "txs", "package"] => &["maxfeerate", "maxburnamount"],
-        ["api", "address" | "scripthash", _, "txs"] => &["after_txid"],
-        _ => &[],
-    };
-    match unknown_parameter(request.uri(), known) {
-        Some(error) => (StatusCode::BAD_REQUEST, error + "\n").into_response(),
-        None => next.run(request).await,
-    }
-}
-
 /// Middleware that enforces the host policy and CORS, and adds the security headers.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
-    // Only a request that the host policy would reject needs a CORS grant. The explorer's own pages
-    // pass that policy. With a grant from `*`, they would lose the right to broadcast.
-    let grant = access::cross_origin(&site.config.cors_origins, &request)
-        .filter(|_| site.hosts.check(request.headers()).is_err());
+    let is_own_page = site.hosts.check(&request).is_ok();
+    let grant = access::cross_origin(&site.config.cors_origins, &request, is_own_page);
     if let Some(grant) = &grant {
         // Remove the origin, because the host policy rejects all but the explorer's own.
         request.headers_mut().remove(ORIGIN);
         request.extensions_mut().insert(grant.clone());
     }
     let is_preflight = grant.is_some() && request.method() == Method::OPTIONS;
-    let mut response = match site.hosts.check(request.headers()) {
+    let mut response = match site.hosts.check(&request) {
         Ok(()) if is_preflight => StatusCode::NO_CONTENT.into_response(),
         Ok(()) => next.run(request).await,
         Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),

@@ -7,6 +7,7 @@
 //! - [`Server`] keeps connections open while its router is replaced.
 //! - [`forward()`] passes connections on to another server.
 //! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
+//! - [`check_parameters`] rejects a misspelled filter.
 //! - [`MetricsPage`] writes the format of Prometheus.
 //! - [`PermitPool`] limits the number of concurrent blocking handlers.
 //! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
@@ -32,10 +33,10 @@ pub mod testing;
 pub use asset::asset;
 pub use client::get;
 pub use forward::{Traffic, forward};
-pub use host_policy::HostPolicy;
+pub use host_policy::{HostPolicy, Visited};
 pub use locality::{client_ip, is_local};
 pub use metrics::MetricsPage;
-pub use parameters::unknown_parameter;
+pub use parameters::{LAST_EVENT_ID, check_parameters, last_event_id, query_parameters};
 pub use permits::{Permit, PermitPool};
 pub use serve::{Limits, reject_connection, serve, serve_browsers};
 pub use server::Server;

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use axum::extract::{ConnectInfo, Request};
+use axum::http::Version;
 use quarry_core::os::pod::is_replica;
 
 pub(super) const FORWARDED_FOR: &str = "x-forwarded-for";
@@ -20,10 +21,12 @@ pub fn client_ip(request: &Request) -> Option<IpAddr> {
     Some(ip.to_canonical())
 }
 
-/// Returns true if the client has a loopback address, and no proxy has marked the request.
+/// Returns true if the client has a loopback address, and the request shows no sign of a proxy.
 pub fn is_local(request: &Request) -> bool {
     let is_loopback = peer_ip(request).is_some_and(|ip| ip.to_canonical().is_loopback());
-    let is_proxied = PROXY_HEADERS.iter().any(|name| request.headers().contains_key(*name));
+    let has_proxy_header = PROXY_HEADERS.iter().any(|name| request.headers().contains_key(*name));
+    // By default nginx adds no header, but before version 1.29.7 it uses HTTP/1.0.
+    let is_proxied = has_proxy_header || request.version() == Version::HTTP_10;
     is_loopback && !is_proxied
 }
 

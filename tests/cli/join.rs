@@ -161,7 +161,8 @@ fn only_local_clients_read_in_ready_which_peer_is_missing() {
     let explorer = datadir.json(&["status"])["node"]["explorer"].take();
     let ready = |header: &str| {
         let mut stream = std::net::TcpStream::connect(explorer.as_str().unwrap()).unwrap();
-        let request = format!("GET /ready HTTP/1.0\r\nHost: localhost\r\n{header}\r\n");
+        let request =
+            format!("GET /ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{header}\r\n");
         std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
         std::io::read_to_string(stream).unwrap()
     };

@@ -1,8 +1,10 @@
 //! The dashboard's HTTP API.
 
+use std::io::{BufRead, BufReader};
+
 use serde_json::json;
 
-use super::support::{Lab, routes, send};
+use super::support::{Lab, send};
 
 #[test]
 fn actions_need_the_token_and_the_right_host_and_origin() {
@@ -50,24 +52,16 @@ fn log_and_queries_describe_both_branches_of_a_fork() {
 }
 
 #[test]
-fn unknown_query_parameter_is_an_error_except_for_a_page() {
+fn unknown_query_parameter_is_an_error_only_for_the_event_stream() {
     let lab = Lab::start("--simulate --nodes 2 --no-mine");
-    for (route, is_post) in routes() {
-        let expected = match route {
-            "/" | "/join" | "/explorer/{*rest}" => continue,
-            "/api/events" => "expected from or recent",
-            "/api/class/me" => "expected after",
-            _ => "this route has none",
-        };
-        let path = format!("{}?address=1", route[1..].replace(['{', '*', '}'], ""));
-        let error = json!({ "error": format!("unknown query parameter 'address': {expected}") });
-        let response = lab.request(&path, &[], is_post.then_some("{}"));
-        assert_eq!(response, (400, error), "{path}");
-    }
+    let message = "unknown query parameter 'address': this route has from, recent, lastEventId";
+    assert_eq!(lab.request("api/events?address=1", &[], None), (400, json!({ "error": message })));
     for (path, status) in [
         ("?utm_source=mail", 200),
         ("join?code=A&utm_source=%ff", 200),
-        ("api/status?", 200),
+        ("api/status?_=1&key=a", 200),
+        ("healthy?verbose", 200),
+        ("api/events?recent=True&lastEventId=&_=1", 200),
         ("api/events?recent=true&from=", 200),
         ("api/events?recent=true&type", 400),
         ("api/events?recent=often", 400),
@@ -76,4 +70,21 @@ fn unknown_query_parameter_is_an_error_except_for_a_page() {
         let response = send(&format!("{}{path}", lab.url), &[], None);
         assert_eq!(response.status(), status, "{path}");
     }
+}
+
+#[test]
+fn reconnecting_client_resumes_after_its_last_event() {
+    let lab = Lab::start("--simulate --nodes 2 --no-mine");
+    // Returns the stream's first ID, and whether the stream starts at the beginning of the log.
+    let first_message = |query: &str, headers: &[(&str, &str)]| {
+        let response = send(&format!("{}api/events?{query}", lab.url), headers, None);
+        let lines = BufReader::new(response.into_body().into_reader()).lines().map(Result::unwrap);
+        let message: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+        let id = message.iter().find_map(|line| line.strip_prefix("id: ")).unwrap();
+        (id.to_owned(), message.concat().contains(r#""type":"lab""#))
+    };
+    let (id, starts_over) = first_message("from=", &[]);
+    assert!(starts_over);
+    assert!(!first_message("from=", &[("Last-Event-ID", &id)]).1);
+    assert!(!first_message(&format!("from=&lastEventId={id}"), &[]).1);
 }

@@ -143,8 +143,8 @@ fn viewers_get_the_join_page_but_no_code_no_old_name_and_not_the_teachers_stream
     for (path, header, expected) in [
         ("/join/?code=A", public, ": ../join?code=A"),
         ("/Join", public, ": ./join\r"),
-        ("/assets/student-main.js", public, "200 OK"),
-        ("/assets/student-main.js", "Origin: https://other.example", "403 Forbidden"),
+        ("/api/languages", public, "200 OK"),
+        ("/api/languages", "Origin: https://other.example", "403 Forbidden"),
         ("/api/class/qr", public, "403 Forbidden"),
     ] {
         let (head, _) = get(path, header);

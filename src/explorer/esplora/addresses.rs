@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, Query, State};
+use axum::http::Uri;
 use itertools::Itertools;
 use quarry_chain::BlockTime;
 use quarry_chain::storage::AddressTotals;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Coin, CoinHasher, OutPoint, PubkeyHash, Txid, coins_of};
+use quarry_http::check_parameters;
 use quarry_mempool::{Amounts, Pool};
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +27,10 @@ use crate::site::Site;
 
 /// Confirmed transactions per page. Clients treat a shorter page as the last one.
 const CONFIRMED_PER_PAGE: usize = 25;
-/// Maximum number of unconfirmed transactions listed.
+/// Unconfirmed transactions per page.
 const MAX_UNCONFIRMED: usize = 50;
+/// The largest page that `max_txs` selects, as in mempool.space's electrs. A page is built in memory.
+const MAX_PAGE: usize = 100;
 /// Maximum number of addresses found by prefix.
 const MAX_MATCHES: usize = 10;
 
@@ -174,24 +178,37 @@ fn in_mempool<'a, T>(view: &'a View<'_, T>) -> Result<Unconfirmed<&'a T>, Reques
     Ok(unconfirmed)
 }
 
-/// The query `?after_txid=TXID`, with which clients of mempool.space page through a history. If it
-/// were ignored, such a client would get the first page again and again.
+/// The query with which clients of mempool.space page through a history.
 #[derive(Debug, Deserialize)]
-pub(super) struct HistoryQuery {
+struct Paging {
     after_txid: Option<Txid>,
+    max_txs: Option<usize>,
+}
+
+impl Paging {
+    /// Rejects other parameters, such as `page`. If they were ignored, their client would get the
+    /// first page again and again.
+    fn parse(uri: &Uri) -> Result<Self, RequestError> {
+        check_parameters(uri, &["after_txid", "max_txs"]).map_err(RequestError::bad_request)?;
+        let Query(Self { after_txid, max_txs }) = Query::<Self>::try_from_uri(uri)
+            .map_err(|rejection| RequestError::bad_request(rejection.body_text()))?;
+        Ok(Self { after_txid, max_txs: max_txs.map(|size| size.min(MAX_PAGE)) })
+    }
 }
 
 /// `GET /address/{id}/txs`: a page of unconfirmed transactions followed by a page of confirmed
-/// ones, newest first.
+/// ones, newest first. `max_txs` limits both together.
 pub(super) async fn transactions(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
     Path(params): Path<ScriptPath>,
-    Query(HistoryQuery { after_txid }): Query<HistoryQuery>,
+    uri: Uri,
 ) -> ApiResult {
+    let Paging { after_txid, max_txs } = Paging::parse(&uri)?;
     respond_with_list(&site, kind, &params.id, Pool::address_transactions, move |view, owner| {
-        let mut page = unconfirmed_page(view, after_txid)?;
-        page.extend(confirmed_page(view, owner, after_txid)?);
+        let mut page = unconfirmed_page(view, after_txid, max_txs.unwrap_or(MAX_UNCONFIRMED))?;
+        let remaining = max_txs.map_or(CONFIRMED_PER_PAGE, |size| size - page.len());
+        page.extend(confirmed_page(view, owner, after_txid, remaining)?);
         Ok(page)
     })
     .await
@@ -202,24 +219,28 @@ pub(super) async fn confirmed_transactions(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
     Path(ScriptPath { id, last_seen }): Path<ScriptPath>,
+    uri: Uri,
 ) -> ApiResult {
+    let Paging { after_txid, max_txs } = Paging::parse(&uri)?;
+    let last_seen = last_seen.or(after_txid);
     // The mempool is needed only to recognise a `last_seen` that is unconfirmed.
     let selector = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
     respond_with_list(&site, kind, &id, selector, move |view, owner| {
-        confirmed_page(view, owner, last_seen)
+        confirmed_page(view, owner, last_seen, max_txs.unwrap_or(CONFIRMED_PER_PAGE))
     })
     .await
 }
 
-/// `GET /address/{id}/txs/mempool`: the newest unconfirmed transactions. It has no further pages.
+/// `GET /address/{id}/txs/mempool`: a page of unconfirmed transactions, newest first.
 pub(super) async fn unconfirmed_transactions(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<IdKind>,
     Path(params): Path<ScriptPath>,
+    uri: Uri,
 ) -> ApiResult {
-    let last_seen = None;
+    let Paging { after_txid, max_txs } = Paging::parse(&uri)?;
     respond_with_list(&site, kind, &params.id, Pool::address_transactions, move |view, _| {
-        unconfirmed_page(view, last_seen)
+        unconfirmed_page(view, after_txid, max_txs.unwrap_or(MAX_UNCONFIRMED))
     })
     .await
 }
@@ -251,7 +272,11 @@ async fn respond_with_list<T: Serialize>(
 }
 
 /// Returns the page of unconfirmed transactions that follows `last_seen`, newest first.
-fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJson>, RequestError> {
+fn unconfirmed_page(
+    view: &View<'_>,
+    last_seen: Option<Txid>,
+    size: usize,
+) -> Result<Vec<TxJson>, RequestError> {
     let mut transactions = in_mempool(view)?;
     if transactions.len() > 1 {
         let log = view.site.mempool_log.current()?;
@@ -268,7 +293,7 @@ fn unconfirmed_page(view: &View<'_>, last_seen: Option<Txid>) -> Result<Vec<TxJs
     }
     transactions[start..]
         .iter()
-        .take(MAX_UNCONFIRMED)
+        .take(size)
         .map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED))
         .collect()
 }
@@ -278,13 +303,14 @@ fn confirmed_page(
     view: &View<'_>,
     owner: PubkeyHash,
     last_seen: Option<Txid>,
+    size: usize,
 ) -> Result<Vec<TxJson>, RequestError> {
     let before = match last_seen {
         Some(txid) => history_cursor(view, txid)?,
         None => None,
     };
     view.branch
-        .history(&owner, before, CONFIRMED_PER_PAGE)?
+        .history(&owner, before, size)?
         .into_iter()
         .map(|(txid, position)| {
             view.describe(view.branch.confirmed(&txid, &position)?, view.status(Some(position)))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::body::Bytes;
 use axum::extract::{Query, Request, State};
 use quarry_core::primitives::{Amount, COIN, Decode, Transaction, Txid};
+use quarry_http::check_parameters;
 use quarry_mempool::{
     Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
 };
@@ -48,9 +49,12 @@ impl Limits {
     }
 }
 
-/// Reads the body of a request, if its sender may broadcast.
+/// Reads the body of a request, if its sender may broadcast and its parameters are known.
 async fn read_body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
     site.config.broadcast.check(&request)?;
+    // With a misspelled `maxfeerate`, the node would broadcast a fee above the sender's limit.
+    check_parameters(request.uri(), &["maxfeerate", "maxburnamount"])
+        .map_err(RequestError::bad_request)?;
     body::read(request).await
 }
 

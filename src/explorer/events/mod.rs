@@ -1,10 +1,10 @@
 //! `/events`: the node's event stream as server-sent events.
 //!
 //! Event IDs have the form `<run>-<number>`; numbering restarts with each run of the node. A
-//! reconnecting browser resumes after the ID in its `Last-Event-ID` header. Other clients can
-//! resume at `?from=<run>-<number>`, or at `?from=<number>` within the current run. If the
-//! requested events are no longer buffered or the node has restarted, the stream sends a `gap`
-//! event, and the client must reload its state.
+//! reconnecting client resumes after the ID in its `Last-Event-ID` header or in `?lastEventId=`.
+//! Other clients can resume at `?from=<run>-<number>`, or at `?from=<number>` within the current
+//! run. If the requested events are no longer buffered or the node has restarted, the stream sends
+//! a `gap` event, and the client must reload its state.
 //!
 //! A stream that does not resume starts with the ID of the latest event (number -1 if there is
 //! none), so that a client can resume even if it loses the connection before its first event.
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::extract::{Query, Request, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
@@ -26,6 +26,7 @@ use quarry_chain::events::{
     BlockSummary, ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, Published,
     RemovalReason,
 };
+use quarry_http::{LAST_EVENT_ID, check_parameters, last_event_id};
 pub use record::{StreamEvent, StreamRecord};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
@@ -86,12 +87,17 @@ pub(super) async fn events(
     Query(query): Query<ResumeQuery>,
     request: Request,
 ) -> Response {
+    // A client that sends a filter would take every event for one that matches it.
+    if let Err(message) = check_parameters(request.uri(), &["from", LAST_EVENT_ID]) {
+        return (StatusCode::BAD_REQUEST, message + "\n").into_response();
+    }
     let Ok(permit) = Arc::clone(&site.subscribers).try_acquire_owned() else {
         let message = "too many event stream subscribers; try again later\n";
         return (StatusCode::SERVICE_UNAVAILABLE, message).into_response();
     };
-    let Ok(resume_at) = resume_at(&query, request.headers()) else {
-        let message = "Last-Event-ID and from must be <run>-<number>\n";
+    let last = last_event_id(request.uri(), request.headers());
+    let Ok(resume_at) = resume_at(&query, last.as_deref()) else {
+        let message = "Last-Event-ID, lastEventId and from must be <run>-<number>\n";
         return (StatusCode::BAD_REQUEST, message).into_response();
     };
 
@@ -123,12 +129,11 @@ fn subscribe(site: &Site, resume_at: Option<EventId>) -> (EventReader, Option<Me
     (events, Some(message.id(event_id(site, latest))))
 }
 
-/// Returns the ID at which to resume: the one after `Last-Event-ID`, or else `?from=`. `None` means
-/// new events only.
-fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
-    if let Some(last) = headers.get("last-event-id") {
-        // A header that is not text becomes the empty string, which fails to parse.
-        let last: EventId = last.to_str().unwrap_or_default().parse()?;
+/// Returns the ID at which to resume: the one after `last`, or else `?from=`. `None` means new
+/// events only.
+fn resume_at(query: &ResumeQuery, last: Option<&str>) -> Result<Option<EventId>, ParseIntError> {
+    if let Some(last) = last {
+        let last: EventId = last.parse()?;
         return Ok(Some(EventId { run: last.run, number: last.number.saturating_add(1) }));
     }
     query.from.as_deref().map(str::parse).transpose()
@@ -284,9 +289,7 @@ mod tests {
 
     #[test]
     fn initial_id_of_an_empty_log_resumes_at_the_first_event() {
-        let mut headers = HeaderMap::new();
-        headers.insert("last-event-id", "00000000000000ab--1".parse().unwrap());
-        let id = resume_at(&ResumeQuery { from: None }, &headers);
+        let id = resume_at(&ResumeQuery { from: None }, Some("00000000000000ab--1"));
         let id = id.unwrap().unwrap();
         assert_eq!((id.run, id.number), (Some(0xab), 0));
     }

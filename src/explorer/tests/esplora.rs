@@ -102,6 +102,15 @@ fn history_is_paged_newest_first_after_the_mempool() {
         let after = |at: usize| page(&format!("?after_txid={}", expected[at]));
         assert_eq!(after(0), expected[1..27]);
         assert_eq!(after(26), expected[27..52]);
+        assert_eq!(page("?max_txs=50&_=1"), expected[..50]);
+        assert_eq!(page("?max_txs=1"), expected[..1]);
+        assert_eq!(page("?max_txs=1000000"), expected);
+        for (path, rest) in [("", 1..4), ("/chain", 2..5), ("/mempool", 1..2)] {
+            assert_eq!(
+                page(&format!("{path}?max_txs=3&after_txid={}", expected[0])),
+                expected[rest]
+            );
+        }
     }
 }
 
@@ -236,6 +245,9 @@ fn foreign_pages_and_proxied_clients_cannot_broadcast_by_default() {
         assert_eq!(response.status, 403, "{header}");
         assert!(!response.head.contains("access-control"));
     }
+    let from_nginx = format!("POST /api/tx HTTP/1.0\r\nContent-Length: {}\r\n\r\n{tx}", tx.len());
+    let response = exchange(site.address, from_nginx.as_bytes());
+    assert!(response.status == 403 && response.body.contains("through a proxy"), "{response:?}");
     assert_eq!(site.api("/mempool/txids"), json!([]));
     let response = request(&site, "POST /api/tx", "", &format!("{tx}\n"));
     assert_eq!(site.api("/mempool/txids"), json!([response.body]));
@@ -263,6 +275,27 @@ fn cors_opens_only_the_api_and_only_named_origins_broadcast() {
     assert_eq!(status(&site, "POST /api/tx", other), (403, true));
     let site = site_with(vec![CorsOrigin::Any], BroadcastPolicy::All);
     assert_eq!(status(&site, "POST /api/tx", other), (200, true));
+}
+
+#[test]
+fn application_on_an_allowed_host_gets_cors_headers() {
+    let origin = "http://team.example:3000";
+    let site = Site::with_config(Config {
+        allowed_hosts: vec!["team.example".to_owned()],
+        cors_origins: vec![origin.parse().unwrap()],
+        ..Config::default()
+    });
+    let response = request(&site, "GET /api/blocks", &format!("Origin: {origin}\r\n"), "");
+    assert!(response.head.contains(&format!("access-control-allow-origin: {origin}\r\n")));
+}
+
+#[test]
+fn misspelled_fee_limit_stops_a_broadcast() {
+    let site = Site::new();
+    let tx = signed(&site);
+    assert_eq!(request(&site, "POST /api/tx?max_fee_rate=0.00001", "", &tx).status, 400);
+    assert_eq!(site.api("/mempool/txids"), json!([]));
+    assert_eq!(request(&site, "POST /api/tx?_=1", "", &tx).status, 200);
 }
 
 #[test]

@@ -464,6 +464,9 @@ fn events_are_numbered_and_can_be_resumed() {
             && !rest.iter().any(|line| line.contains(&format!("\"hash\":\"{first}\"")))
     );
     assert!(ids(&rest).iter().all(|(other, _)| *other == run));
+    let polyfill =
+        follow(&site, &format!("/events?from=0&lastEventId={run}-{last}&_=1"), "", "tip");
+    assert_eq!(ids(&polyfill)[0], (run.clone(), last + 1));
     let asked = follow(&site, &format!("/events?from={run}-0"), "", "tip");
     assert_eq!(ids(&asked)[0], (run.clone(), 0));
     // IDs from the future, and IDs from another run even if their number exists, produce a gap
@@ -475,20 +478,21 @@ fn events_are_numbered_and_can_be_resumed() {
 }
 
 #[test]
-fn unknown_filter_is_an_error_except_on_a_page() {
+fn unknown_parameter_is_an_error_only_on_a_route_with_filters() {
     let site = Site::new();
     for (path, message) in [
-        ("/events?from=0&address=A", "'address': expected from"),
-        ("/events?%ff", "expected from"),
-        ("/api/mempool/txids?address=A", "'address': this route has none"),
-        ("/api/scripthash/00/txs?limit=1", "'limit': expected after_txid"),
-        ("/metrics?name[]=up", "'name[]': this route has none"),
+        ("/events?from=0&address=A", "'address': this route has from"),
+        ("/events?%ff", "this route has from"),
+        ("/api/scripthash/00/txs?page=2", "'page': this route has after_txid, max_txs"),
+        ("/api/scripthash/00/txs/chain?page=2", "'page': this route has after_txid, max_txs"),
     ] {
         let response = get(site.address, path);
         assert_eq!(response.status, 400, "{path}");
         assert!(response.body.contains(message), "{}", response.body);
     }
-    for path in ["/api/mempool/txids?", "/blocks?utm_source=mail"] {
+    for path in
+        ["/api/mempool/txids?key=a", "/ready?verbose", "/metrics?_=1", "/blocks?utm_source=mail"]
+    {
         assert_eq!(get(site.address, path).status, 200, "{path}");
     }
 }

@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use axum::extract::Request;
-use axum::http::Version;
 use axum::http::header::HOST;
 use quarry_rpc::results::Condition;
 use quarry_sim::model::condition::NodeCondition;
@@ -48,9 +47,8 @@ impl Audience {
         let is_direct_url = url == dashboard_url
             || ["localhost", "127.0.0.1"].iter().any(|name| url == format!("http://{name}:{port}"));
         // A proxy on this machine that adds no header usually passes on the `Host` that its client
-        // sent or, as nginx does by default, uses HTTP/1.0.
-        if quarry_http::is_local(request) && is_direct_url && request.version() != Version::HTTP_10
-        {
+        // sent.
+        if quarry_http::is_local(request) && is_direct_url {
             return Self::Owner;
         }
         Self::guest(request, directory)
@@ -183,6 +181,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use axum::extract::ConnectInfo;
+    use axum::http::Version;
 
     use super::*;
 

@@ -6,6 +6,8 @@
 //! | `recent=true` | the current state and the latest records, around a `truncated` record |
 //! | `from=ID` | the record after the message with that ID, if possible, and otherwise as above |
 //!
+//! The header `Last-Event-ID` and the parameter `lastEventId` of a reconnecting client replace `from`.
+//!
 //! Only a stream with `from`, which may be empty, has message IDs. A stream that does not resume
 //! starts with the `lab` record. Once it has caught up, each message ends with a `clock` record.
 
@@ -14,13 +16,14 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::sse::{Event as Message, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
+use quarry_http::{LAST_EVENT_ID, check_parameters, last_event_id};
 use quarry_sim::model::event::{Event, Record};
 use quarry_sim::model::log::{Log, Reader};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -44,8 +47,17 @@ const RECENT_RECORDS: usize = 5_000;
 #[derive(Deserialize)]
 pub(super) struct Start {
     from: Option<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "flag")]
     recent: bool,
+}
+
+/// Reads a flag as clients write it: `?recent`, `?recent=1`, or Python's `?recent=True`.
+fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    match String::deserialize(deserializer)?.to_ascii_lowercase().as_str() {
+        "" | "1" | "true" => Ok(true),
+        "0" | "false" => Ok(false),
+        _ => Err(de::Error::custom("expected true or false")),
+    }
 }
 
 impl Start {
@@ -113,9 +125,15 @@ impl Viewer {
 pub(super) async fn events(
     State(site): State<Arc<Site>>,
     Extension(audience): Extension<Audience>,
-    Query(start): Query<Start>,
+    Query(mut start): Query<Start>,
+    uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    // A client that sends a filter would take every record for one that matches it.
+    if let Err(message) = check_parameters(&uri, &["from", "recent", LAST_EVENT_ID]) {
+        return error(StatusCode::BAD_REQUEST, message);
+    }
+    start.from = last_event_id(&uri, &headers).or(start.from);
     let Ok(permit) = Arc::clone(&site.capacity(&headers).streams).try_acquire_owned() else {
         return error(StatusCode::SERVICE_UNAVAILABLE, "too many viewers");
     };

@@ -13,7 +13,6 @@ mod events;
 mod explorers;
 mod metrics;
 mod open;
-mod parameters;
 mod privacy;
 pub(crate) mod replay;
 mod response;

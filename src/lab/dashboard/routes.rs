@@ -10,7 +10,7 @@ use axum::http::header::{
     REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
@@ -22,7 +22,7 @@ use super::addresses::AddressLimits;
 use super::audience::Audience;
 use super::response::{Handled, body_with_permit, busy, error, read_json, run_blocking};
 use super::site::Site;
-use super::{class, events, explorers, metrics, open, parameters, privacy, replay};
+use super::{class, events, explorers, metrics, open, privacy, replay};
 use crate::class::Reason;
 
 /// Maximum size of an action in bytes.
@@ -41,8 +41,8 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
 ];
 
-/// Builds the dashboard's routes. A request passes `guard`, the check of its query parameters and,
-/// unless its route is public, the check that keeps a class private.
+/// Builds the dashboard's routes. A request passes `guard` and, unless its route is public, the check
+/// that keeps a class private.
 pub(super) fn router(site: Arc<Site>) -> Router {
     let max_body = if site.network.log().is_simulated() { MAX_SIMULATION_BODY } else { MAX_BODY };
     Router::new()
@@ -63,7 +63,6 @@ pub(super) fn router(site: Arc<Site>) -> Router {
         .route("/explorer/{*rest}", get(explorers::explorer).post(explorers::reject))
         .route_layer(from_fn_with_state(Arc::clone(&site), privacy::check))
         .merge(public_routes())
-        .route_layer(from_fn(parameters::check))
         .fallback(other_page)
         .layer(DefaultBodyLimit::max(max_body))
         .layer(from_fn_with_state(Arc::clone(&site), guard))
@@ -119,7 +118,7 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
     }
     request.extensions_mut().insert(audience.clone());
 
-    let mut response = match site.hosts.check(request.headers()) {
+    let mut response = match site.hosts.check(&request) {
         Ok(()) => limit_address(&site, &audience, request, next).await,
         Err(rejection) => error(StatusCode::FORBIDDEN, rejection),
     };

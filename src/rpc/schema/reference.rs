@@ -102,7 +102,7 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | 200 | Success, or any JSON-RPC 2.0 response |
 | 204 | Notification |
 | 400, 404, 500 | JSON-RPC 1.x error: invalid request, unknown method, any other error |
-| 400 | The URL has a query parameter |
+| 400 | The URL names a wallet in a query parameter, instead of the path |
 | 401 | Authentication failed (sent after a delay) |
 | 403, 415 | Browser requests only: disallowed `Host` or `Origin`, content type other than \
     `application/json` |

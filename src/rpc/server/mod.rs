@@ -23,14 +23,14 @@ use axum::http::header::{
     ALLOW, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, ORIGIN, REFERER,
     WWW_AUTHENTICATE,
 };
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use cookie::Cookie;
 use itertools::Itertools;
 use percent_encoding::percent_decode_str;
 use protocol::{Reply, RequestScope};
 use quarry_core::util::log;
-use quarry_http::{HostPolicy, Limits, Permit, PermitPool, unknown_parameter};
+use quarry_http::{HostPolicy, Limits, Permit, PermitPool, query_parameters};
 use response_budget::ResponseBudget;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -123,20 +123,21 @@ pub fn router(
 
 /// Handles every route: `POST /` and `POST /wallet/NAME` for JSON-RPC, and `GET /openrpc.json`.
 async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response {
-    let (head, body) = request.into_parts();
-    let from_browser = is_from_browser(&head.headers);
-    if from_browser && let Err(rejection) = server.hosts.check(&head.headers) {
+    let from_browser = is_from_browser(request.headers());
+    if from_browser && let Err(rejection) = server.hosts.check(&request) {
         return plain(StatusCode::FORBIDDEN, &rejection.to_string());
     }
 
+    let (head, body) = request.into_parts();
     let path = head.uri.path();
     if path == OPENRPC_PATH && head.method == Method::GET {
         // The document is static and reveals nothing about this node, so it needs no credentials.
         let text = Bytes::from_static(OPENRPC_JSON.as_bytes());
         return ([(CONTENT_TYPE, "application/json")], text).into_response();
     }
-    if let Some(error) = unknown_parameter(&head.uri, &[]) {
-        return plain(StatusCode::BAD_REQUEST, &error);
+    if has_wallet_parameter(&head.uri) {
+        let text = "a query parameter cannot select a wallet; only the path /wallet/NAME does";
+        return plain(StatusCode::BAD_REQUEST, text);
     }
     let wallet = match wallet_name(path) {
         Ok(wallet) => wallet,
@@ -204,6 +205,12 @@ fn reject_body(rejection: &BytesRejection) -> Response {
 fn permits_for(length: usize) -> u32 {
     let additional = u32::try_from(length / BYTES_PER_PERMIT).unwrap_or(u32::MAX);
     additional.saturating_add(1)
+}
+
+/// Whether the query has a parameter such as `wallet` or `rpcwallet`. If it were ignored, as the rest
+/// of the query is, a payment would come from the default wallet.
+fn has_wallet_parameter(uri: &Uri) -> bool {
+    query_parameters(uri).iter().any(|(name, _)| name.to_ascii_lowercase().contains("wallet"))
 }
 
 /// Extracts the percent-encoded wallet name from `/wallet/NAME`; `None` for `/`. Any other path is

@@ -123,6 +123,8 @@ fn wrong_http_methods_paths_and_content_types_are_rejected() {
         ("OPTIONS /", json, 405),
         ("POST /wallet/", json, 200),
         ("POST /wallets", json, 404),
+        ("POST /?_=1&apikey=a", json, 200),
+        ("POST /?rpcwallet=shop", json, 400),
         ("GET /openrpc.json", "", 200),
         ("POST /openrpc.json", json, 404),
         ("POST /", "Content-Type: text/plain\r\n", 200),
