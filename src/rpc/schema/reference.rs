@@ -13,7 +13,7 @@ use super::method::{AnyMethod, Param};
 const HEAD: &str = "\
 # JSON-RPC reference
 
-Method names, parameters, results and error codes follow Bitcoin Core 31.99, with [a few \
+Method names, parameters, results and error codes follow Bitcoin Core 32, with [a few \
     differences](#differences-from-bitcoin-core).
 Extensions are marked \"Quarry:\".
 
@@ -57,18 +57,30 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | area | Quarry |
 |---|---|
 | Scripts | P2PKH only: no witnesses, multisig or `data` outputs, and no version 3 (TRUC) \
-    transactions |
+    transactions. Results lack the keys for other scripts, segwit and taproot. Every virtual size \
+    equals the size |
+| Removed from Core | Results keep `bip125-replaceable`, `fullrbf`, `startingheight`, the \
+    deployment `taproot`, and the balances and `paytxfee` of `getwalletinfo`. \
+    `fundrawtransaction` accepts a boolean as its options |
 | Relay policy | The minimum fee is 0 and the dust limit is 1 satoshi. Ancestor and descendant \
     limits replace cluster limits |
 | Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are \
     `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
 | Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are \
-    indexed, and the address index serves as `txospenderindex` |
-| Mempool | Results have no cluster fields. `mempool_only` in `gettxspendingprevout` and \
+    indexed, and the address index serves as `txospenderindex`. There is no `coinstatsindex`, so \
+    `gettxoutsetinfo` describes only the tip. Results lack the keys for these features, for signet \
+    and for BIP9 signalling |
+| Mempool | There are no clusters, so results lack `chunkweight`, `fees.chunk`, \
+    `limitclustercount`, `limitclustersize` and `optimal`. `mempool_only` in `gettxspendingprevout` and \
     `apply_unbroadcast_set` in `importmempool` are true by default |
+| `estimatesmartfee` | The only estimator is `block_policy`. `mempool_policy` returns `errors`, \
+    and there are no `mempool_health_statistics` |
 | `initialblockdownload` | True while the node is \
     [behind](reference/node.md#when-a-node-does-not-mine-or-pay), whatever the age of the tip |
-| `getpeerinfo` | `addr_rate_limited` is always 0, because addresses arrive only on request |
+| Peers | Transactions travel by gossip, without `inv` queues, so results lack `inv_buckets`, \
+    `tx_send_rate`, `inv_to_send` and `last_inv_sequence`. The node does not track `addrlocal`, \
+    `pingwait` or autonomous systems. `addr_rate_limited` is always 0, because addresses arrive \
+    only on request |
 | `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time \
     is set |
 | `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
@@ -83,7 +95,9 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
     counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not \
     suffice |
 | Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only \
-    its lock time is in the future. `sendmany` applies `minconf` |
+    its lock time is in the future. `sendmany` applies `minconf`. `sendall` accepts \
+    `send_max=false` and `minconf=0` beside `inputs`. Sequence numbers can contradict only an \
+    explicit `replaceable=true`, where Core's wallet also checks them against its default |
 | Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and \
     as soon as their absolute or relative lock time passes |
 | `abandontransaction` | Also abandons the transactions that the given one replaced |
@@ -93,7 +107,9 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and \
     `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores \
     the mock time. The balances omit the coins of inactive transactions, so `nonmempool` is 0 |
-| PSBTs | New ones are version 0 unless `psbt_version` is 2. Both versions are read |
+| PSBTs | New ones are version 0 unless `psbt_version` is 2, because libraries such as \
+    rust-bitcoin read only version 0. Both versions are read. `analyzepsbt` has no `error`, and \
+    reports a missing signature where Core reports a missing public key |
 
 ## HTTP status codes
 
@@ -125,13 +141,14 @@ pub fn reference() -> String {
             text += &section(method);
         }
     }
-    text += "\n## Bitcoin Core compatibility\n\nThe table lists every method of Bitcoin Core 31, \
+    text += "\n## Bitcoin Core compatibility\n\nThe table lists every method of Bitcoin Core 32, \
         including hidden ones, and the methods removed since version 22. An unsupported method \
         returns error -32601 with the reason.\n\n| method | supported |\n|---|---|\n";
     for name in CORE {
         let _ = match reason(name) {
             Some(why) => writeln!(text, "| `{name}` | no: {why} |"),
-            None => writeln!(text, "| [`{name}`](#{name}) | yes |"),
+            // The anchor of a heading omits its dots.
+            None => writeln!(text, "| [`{name}`](#{}) | yes |", name.replace('.', "")),
         };
     }
     text
