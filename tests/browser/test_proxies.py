@@ -94,9 +94,14 @@ class Node:
         self.quarry = quarry
         self.explorer, self.rpc = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
         listen = ["--listen=127.0.0.1:0", f"--explorer-listen={self.explorer}", f"--rpc-listen={self.rpc}"]
+        self.flags = ["--no-mine", "--no-mdns", "--faucet=10", *listen, *flags]
         quarry.run("mine", 2)
-        quarry.spawn("up", "--no-mine", "--no-mdns", "--faucet=10", *listen, *flags, stdout=subprocess.DEVNULL)
-        self.address = quarry.run("rpc", "--wait=30s", "getnewaddress").strip()
+        self.start()
+        self.address = quarry.run("rpc", "getnewaddress").strip()
+
+    def start(self) -> None:
+        self.quarry.spawn("up", *self.flags, stdout=subprocess.DEVNULL)
+        self.quarry.run("rpc", "--wait", "uptime")
 
     def mempool(self) -> list[str]:
         txids: list[str] = json.loads(self.quarry.run("rpc", "getrawmempool"))
@@ -187,3 +192,23 @@ def test_follower_gets_each_event_at_once_and_resumes(quarry: Quarry, proxy: Pro
     quarry.run("mine", 1)
     with DIRECT.open(f"{url}/events?lastEventId={last}&_=1", timeout=TIMEOUT_SECONDS) as stream:
         assert (height, next_tip(stream)[1]) == (3, 4)
+
+
+def test_wallet_follower_outlasts_a_restart_of_its_node(quarry: Quarry, proxy: Proxy) -> None:
+    credentials = json.loads(quarry.run("rpc-auth", "shop", "--json"))
+    password = quarry.datadir / "password"
+    password.write_text(credentials["password"])
+    server = Node(quarry, f"--rpc-auth={credentials['rpc-auth']}")
+    host = proxy(server.rpc, "127.0.0.1").removeprefix("http://")
+    remote = [f"--connect={host}", "--user=shop", f"--password-file={password}"]
+    follower = quarry.spawn("wallet", "history", "--follow", "--json", *remote, stdout=subprocess.PIPE, text=True)
+
+    def pay_and_follow(amount: int) -> None:
+        txid = quarry.run("rpc", *remote, "sendtoaddress", server.address, amount).strip()
+        assert any(txid in line for line in follower.stdout), "the follower has ended"
+
+    pay_and_follow(1)
+    # Meanwhile the proxy responds with status 502.
+    quarry.run("stop")
+    server.start()
+    pay_and_follow(2)
