@@ -71,7 +71,8 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
     `gettxoutsetinfo` describes only the tip. Results lack the keys for these features, for signet \
     and for BIP9 signalling |
 | Mempool | There are no clusters, so results lack `chunkweight`, `fees.chunk`, \
-    `limitclustercount`, `limitclustersize` and `optimal`. `mempool_only` in `gettxspendingprevout` and \
+    `limitclustercount`, `limitclustersize` and `optimal`. \
+    `mempool_only` in `gettxspendingprevout` and \
     `apply_unbroadcast_set` in `importmempool` are true by default |
 | `estimatesmartfee` | The only estimator is `block_policy`. `mempool_policy` returns `errors`, \
     and there are no `mempool_health_statistics` |
