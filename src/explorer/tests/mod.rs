@@ -1,6 +1,7 @@
 //! Tests of the explorer over a loopback socket, with a chain in a temporary directory.
 
 mod chain;
+mod connect;
 mod esplora;
 mod index;
 mod regtest;
