@@ -10,7 +10,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from harness import PROXY_HOST, ROOT, TIMEOUT_SECONDS, Quarry, free_port, load, new_context, serving
+from harness import (
+    PROXY_HOST,
+    ROOT,
+    TIMEOUT_SECONDS,
+    Quarry,
+    free_port,
+    load,
+    new_context,
+    serving,
+)
 from playwright.sync_api import Browser, Page, expect
 from test_dashboard import button, node, visit
 from test_room import CADDY_OPTIONS
