@@ -120,8 +120,8 @@ impl BroadcastPolicy {
         let message = match self {
             Self::None => "Broadcasting is disabled by --esplora-broadcast none.",
             Self::Loopback if !is_local => {
-                "Only loopback clients may broadcast, and not through a proxy; start the node with \
-                 --esplora-broadcast all to allow others."
+                "Only loopback clients may broadcast, and not through a proxy or over HTTP/1.0, \
+                 which nginx uses; start the node with --esplora-broadcast all to allow others."
             }
             Self::Loopback if is_from_unnamed_origin(request) => {
                 "This page may only read; name its origin with --esplora-cors to let it broadcast."

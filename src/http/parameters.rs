@@ -9,8 +9,8 @@ pub const LAST_EVENT_ID: &str = "lastEventId";
 
 /// The usual names of a parameter whose only purpose is to make a URL unique, besides those with the
 /// word "cache". They are written without underscores, so jQuery's `_` is the empty name.
-const CACHE_BUSTERS: [&str; 10] =
-    ["", "cb", "r", "rand", "random", "rnd", "t", "timestamp", "ts", "v"];
+const CACHE_BUSTERS: [&str; 13] =
+    ["", "bust", "cb", "dc", "nonce", "r", "rand", "random", "rnd", "t", "timestamp", "ts", "v"];
 
 /// Returns the decoded names and values of the query.
 pub fn query_parameters(uri: &Uri) -> Vec<(String, String)> {
@@ -63,6 +63,7 @@ mod tests {
             "_=1798761600000",
             "from=1&_t=1",
             "r=0.37",
+            "_dc=1&bust=1&nonce=a",
             "noCache=true",
             "cache_bust=a1",
             "1798761600000",

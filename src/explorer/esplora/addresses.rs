@@ -5,17 +5,19 @@
 //! file calls its `owner`.
 
 use std::collections::HashSet;
+use std::fmt::Display;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, State};
 use axum::http::Uri;
 use itertools::Itertools;
 use quarry_chain::BlockTime;
 use quarry_chain::storage::AddressTotals;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{Coin, CoinHasher, OutPoint, PubkeyHash, Txid, coins_of};
-use quarry_http::check_parameters;
+use quarry_http::{check_parameters, query_parameters};
 use quarry_mempool::{Amounts, Pool};
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +31,7 @@ use crate::site::Site;
 const CONFIRMED_PER_PAGE: usize = 25;
 /// Unconfirmed transactions per page.
 const MAX_UNCONFIRMED: usize = 50;
-/// The largest page that `max_txs` selects, as in mempool.space's electrs. A page is built in memory.
+/// The largest page that `max_txs` selects. A page is built in memory.
 const MAX_PAGE: usize = 100;
 /// Maximum number of addresses found by prefix.
 const MAX_MATCHES: usize = 10;
@@ -179,7 +181,7 @@ fn in_mempool<'a, T>(view: &'a View<'_, T>) -> Result<Unconfirmed<&'a T>, Reques
 }
 
 /// The query with which clients of mempool.space page through a history.
-#[derive(Debug, Deserialize)]
+#[derive(Debug)]
 struct Paging {
     after_txid: Option<Txid>,
     max_txs: Option<usize>,
@@ -190,10 +192,34 @@ impl Paging {
     /// first page again and again.
     fn parse(uri: &Uri) -> Result<Self, RequestError> {
         check_parameters(uri, &["after_txid", "max_txs"]).map_err(RequestError::bad_request)?;
-        let Query(Self { after_txid, max_txs }) = Query::<Self>::try_from_uri(uri)
-            .map_err(|rejection| RequestError::bad_request(rejection.body_text()))?;
-        Ok(Self { after_txid, max_txs: max_txs.map(|size| size.min(MAX_PAGE)) })
+        let max_txs: Option<usize> = parameter(uri, "max_txs")?;
+        // One transaction more than `MAX_PAGE` shows `check_size` that the page does not fit.
+        let max_txs = max_txs.map(|size| size.min(MAX_PAGE + 1));
+        Ok(Self { after_txid: parameter(uri, "after_txid")?, max_txs })
     }
+}
+
+/// Parses a query parameter. An empty one, as in the first turn of a paging loop, counts as absent.
+fn parameter<T>(uri: &Uri, name: &str) -> Result<Option<T>, RequestError>
+where
+    T: FromStr<Err: Display>,
+{
+    query_parameters(uri)
+        .into_iter()
+        .find(|(key, value)| key == name && !value.is_empty())
+        .map(|(_, value)| value.parse::<T>())
+        .transpose()
+        .map_err(|error| RequestError::bad_request(format!("Invalid {name}: {error}.")))
+}
+
+/// Rejects a page above `MAX_PAGE`. If it were cut off, its client would take it for the last one.
+fn check_size(page: Vec<TxJson>) -> Result<Vec<TxJson>, RequestError> {
+    if page.len() > MAX_PAGE {
+        return Err(RequestError::bad_request(format!(
+            "Invalid max_txs: a page holds at most {MAX_PAGE} transactions, and this list has more."
+        )));
+    }
+    Ok(page)
 }
 
 /// `GET /address/{id}/txs`: a page of unconfirmed transactions followed by a page of confirmed
@@ -209,7 +235,7 @@ pub(super) async fn transactions(
         let mut page = unconfirmed_page(view, after_txid, max_txs.unwrap_or(MAX_UNCONFIRMED))?;
         let remaining = max_txs.map_or(CONFIRMED_PER_PAGE, |size| size - page.len());
         page.extend(confirmed_page(view, owner, after_txid, remaining)?);
-        Ok(page)
+        check_size(page)
     })
     .await
 }
@@ -226,7 +252,7 @@ pub(super) async fn confirmed_transactions(
     // The mempool is needed only to recognise a `last_seen` that is unconfirmed.
     let selector = move |pool: &Pool, _: &PubkeyHash| select(pool, last_seen);
     respond_with_list(&site, kind, &id, selector, move |view, owner| {
-        confirmed_page(view, owner, last_seen, max_txs.unwrap_or(CONFIRMED_PER_PAGE))
+        check_size(confirmed_page(view, owner, last_seen, max_txs.unwrap_or(CONFIRMED_PER_PAGE))?)
     })
     .await
 }
@@ -240,7 +266,7 @@ pub(super) async fn unconfirmed_transactions(
 ) -> ApiResult {
     let Paging { after_txid, max_txs } = Paging::parse(&uri)?;
     respond_with_list(&site, kind, &params.id, Pool::address_transactions, move |view, _| {
-        unconfirmed_page(view, after_txid, max_txs.unwrap_or(MAX_UNCONFIRMED))
+        check_size(unconfirmed_page(view, after_txid, max_txs.unwrap_or(MAX_UNCONFIRMED))?)
     })
     .await
 }

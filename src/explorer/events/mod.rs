@@ -136,7 +136,7 @@ fn resume_at(query: &ResumeQuery, last: Option<&str>) -> Result<Option<EventId>,
         let last: EventId = last.parse()?;
         return Ok(Some(EventId { run: last.run, number: last.number.saturating_add(1) }));
     }
-    query.from.as_deref().map(str::parse).transpose()
+    query.from.as_deref().filter(|id| !id.is_empty()).map(str::parse).transpose()
 }
 
 /// Waits for the next event, as one step of `stream::unfold`. Ends the stream when the node stops.
@@ -292,5 +292,11 @@ mod tests {
         let id = resume_at(&ResumeQuery { from: None }, Some("00000000000000ab--1"));
         let id = id.unwrap().unwrap();
         assert_eq!((id.run, id.number), (Some(0xab), 0));
+    }
+
+    #[test]
+    fn empty_start_means_new_events() {
+        let query = ResumeQuery { from: Some(String::new()) };
+        assert!(resume_at(&query, None).unwrap().is_none());
     }
 }

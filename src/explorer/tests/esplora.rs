@@ -103,6 +103,7 @@ fn history_is_paged_newest_first_after_the_mempool() {
         assert_eq!(after(0), expected[1..27]);
         assert_eq!(after(26), expected[27..52]);
         assert_eq!(page("?max_txs=50&_=1"), expected[..50]);
+        assert_eq!(page("?max_txs=&after_txid="), expected[..27]);
         assert_eq!(page("?max_txs=1"), expected[..1]);
         assert_eq!(page("?max_txs=1000000"), expected);
         for (path, rest) in [("", 1..4), ("/chain", 2..5), ("/mempool", 1..2)] {
@@ -111,6 +112,20 @@ fn history_is_paged_newest_first_after_the_mempool() {
                 expected[rest]
             );
         }
+    }
+}
+
+#[test]
+fn page_that_does_not_fit_is_an_error_instead_of_a_short_page() {
+    let site = Site::new();
+    let base = format!("/address/{}/txs", address_of(1));
+    site.chain.extend(100);
+    assert_eq!(txids(&site.api(&format!("{base}?max_txs=500"))).len(), 100);
+    site.chain.extend(1);
+    for path in [base.clone(), format!("{base}/chain")] {
+        assert_eq!(txids(&site.api(&format!("{path}?max_txs=100"))).len(), 100);
+        let response = get(site.address, &format!("/api{path}?max_txs=500"));
+        assert!(response.status == 400 && response.body.contains("at most 100"), "{response:?}");
     }
 }
 
@@ -247,7 +262,7 @@ fn foreign_pages_and_proxied_clients_cannot_broadcast_by_default() {
     }
     let from_nginx = format!("POST /api/tx HTTP/1.0\r\nContent-Length: {}\r\n\r\n{tx}", tx.len());
     let response = exchange(site.address, from_nginx.as_bytes());
-    assert!(response.status == 403 && response.body.contains("through a proxy"), "{response:?}");
+    assert!(response.status == 403 && response.body.contains("HTTP/1.0"), "{response:?}");
     assert_eq!(site.api("/mempool/txids"), json!([]));
     let response = request(&site, "POST /api/tx", "", &format!("{tx}\n"));
     assert_eq!(site.api("/mempool/txids"), json!([response.body]));
