@@ -11,6 +11,7 @@
 //! | `access` | the origins that may use the API, and the clients that may broadcast |
 //! | `pages` | HTML pages |
 //! | `esplora` | `/api`, the Esplora API |
+//! | `connect`, `visitor`, `ports` | the network's addresses, as a visitor reaches them |
 //! | `faucet`, `wallet_faucet` | the payments behind the form and the API, and their limits |
 //! | `index` | the index of spends, script hashes and address totals, built on demand |
 //! | `mempool_log` | arrival order, script hashes and removed transactions of the mempool |
@@ -26,6 +27,7 @@
 
 mod access;
 mod body;
+mod connect;
 mod counters;
 mod error;
 mod esplora;
@@ -38,10 +40,12 @@ mod mempool_log;
 mod metrics;
 mod miners;
 mod pages;
+mod ports;
 mod regtest;
 mod server;
 mod site;
 mod spent;
+mod visitor;
 mod wallet_faucet;
 
 #[cfg(test)]
@@ -49,6 +53,7 @@ mod tests;
 
 pub use access::{BroadcastPolicy, CorsOrigin};
 pub use events::{StreamEvent, StreamRecord};
+pub use ports::Ports;
 pub use server::{application, limits};
 pub use site::{Config, ExplorerContext};
 pub use wallet_faucet::{Faucet, Unpaid};

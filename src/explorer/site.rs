@@ -21,6 +21,7 @@ use super::counters::Counters;
 use super::error::RequestError;
 use super::index::Index;
 use super::mempool_log::MempoolLog;
+use super::ports::Ports;
 use super::wallet_faucet::Faucet;
 
 /// Configuration of the explorer.
@@ -43,6 +44,8 @@ pub struct Config {
     pub test_accounts: Vec<PubkeyHash>,
     /// The clock that `setmocktime` sets.
     pub time: SettableClock,
+    /// The node's ports, for the page `/connect`.
+    pub ports: Ports,
 }
 
 /// Handles to the node's components, from which the explorer reads.

@@ -3,8 +3,9 @@
 //! serves.
 
 use std::convert::Infallible;
-use std::io;
+use std::{env, io};
 
+use quarry_explorer::Ports;
 use quarry_http::Server;
 use quarry_rpc::Restart;
 use tokio::net::TcpListener;
@@ -104,6 +105,19 @@ impl Servers {
     pub(super) fn stratum_listener(&self) -> io::Result<Option<TcpListener>> {
         let listen = |bound: &Bound| TcpListener::from_std(bound.listener.try_clone()?);
         self.stratum.as_ref().map(listen).transpose()
+    }
+
+    /// Returns the ports for the explorer's page `/connect`. A container cannot see its published
+    /// ports, so Compose and Helm name the entrance's in a variable.
+    pub(super) fn ports(&self) -> Ports {
+        let published_p2p = env::var("QUARRY_PUBLISHED_P2P").ok();
+        Ports {
+            p2p: self.p2p.addresses.clone(),
+            rpc: self.endpoints.rpc.port(),
+            explorer: self.endpoints.explorer.port(),
+            is_container: env::var_os("QUARRY_CONTAINER").is_some(),
+            published_p2p: published_p2p.and_then(|address| address.trim().parse().ok()),
+        }
     }
 
     /// Returns a new handle with which an RPC call can request a restart of the node.

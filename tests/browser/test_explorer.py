@@ -7,7 +7,14 @@ import urllib.request
 from base64 import b64encode
 
 import pytest
-from harness import PHONE, PROJECTOR, TIMEOUT_SECONDS, load
+from harness import (
+    HIDE_SECURE_APIS,
+    PHONE,
+    PROJECTOR,
+    PROXY_HOST,
+    TIMEOUT_SECONDS,
+    load,
+)
 from playwright.sync_api import expect
 
 # The key 1 and its address, and another address.
@@ -89,6 +96,7 @@ def test_every_page_names_the_node_and_fits_the_width(page, node, width):
         ("/blocks", "Blocks"),
         ("/forks", "Forks"),
         ("/peers", "Peers"),
+        ("/connect", "Connect to regtest"),
         ("/block/0", "Block 0"),
         (f"/block/{node.stale}", "Block 106"),
         (f"/tx/{node.lost}", "Transaction"),
@@ -139,8 +147,58 @@ def test_blocks_have_the_colour_of_their_miner_and_own_blocks_are_marked(page, n
         drawn, listed = page.locator(f'.tree-block[data-hash="{block}"]'), page.locator(f"#block-{block} [data-miner]")
         colours.append(drawn.evaluate(colour))
         assert listed.evaluate(colour) == colours[-1]
-        assert ["yours" in it.inner_text() for it in (drawn, listed)] == [is_own] * 2
+        assert ["this node" in it.inner_text() for it in (drawn, listed)] == [is_own] * 2
     assert colours[0] != colours[1] == colours[2] != ""
+
+
+def copy_from(page, scope):
+    """Clicks the first copy button in `scope`, and returns what the browser then pastes."""
+    scope.get_by_role("button", name="Copy").first.click()
+    expect(page.locator("#copied")).to_have_text("Copied")
+    field = page.evaluate_handle("document.body.appendChild(document.createElement('textarea'))")
+    field.press("ControlOrMeta+V")
+    return field.input_value()
+
+
+def test_values_are_copied_without_a_secure_context(page, node):
+    page.add_init_script(HIDE_SECURE_APIS)
+    connection = page.request.get(f"{node.url}/api/connect").json()
+    for path, scope, value in [
+        ("/connect", "#join", node.rpc("getnetworkinfo")["invitation"]),
+        ("/connect", "#wallet .code", connection["snippet"].strip()),
+        (f"/block/{node.stale}", "#summary", node.stale),
+        (f"/tx/{node.won}", "#summary", node.won),
+        (f"/address/{OWNER}", "#summary", OWNER),
+    ]:
+        load(page, node.url + path)
+        assert copy_from(page, page.locator(scope)).removesuffix("\n") == value
+    expect(page.get_by_role("img", name="QR code of the address").locator("svg")).to_be_visible()
+
+
+def test_connect_page_has_the_address_of_a_proxy_that_replaces_the_host_header(page, node):
+    proxy = f"https://{PROXY_HOST}:8443"
+
+    def forward(route):
+        url = route.request.url.replace(proxy, node.url)
+        if url.endswith("/events"):
+            route.abort()
+        else:
+            route.fulfill(response=route.fetch(url=url))
+
+    page.route(f"{proxy}/**", forward)
+    load(page, f"{proxy}/connect")
+    expect(page.locator("#wallet dd").first).to_have_text(f"{proxy}/api")
+    expect(page.locator("#wallet pre")).to_contain_text(f'"{proxy}/api"')
+    # The node's P2P port is only on loopback.
+    expect(page.locator("#join")).to_contain_text("knows no address")
+
+
+def test_dashboard_relays_a_connect_page_without_the_nodes_addresses(page, start_lab):
+    lab = start_lab("--nodes", 1, "--no-mine")
+    load(page, f"{lab.url}explorer/1/connect")
+    expect(page.locator("#relayed")).to_contain_text("read-only")
+    expect(page.locator("#wallet")).to_contain_text("Genesis hash")
+    expect(page.locator("main")).not_to_contain_text("127.0.0.")
 
 
 def test_tree_follows_the_tip_from_the_start(page, node):

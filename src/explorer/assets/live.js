@@ -71,7 +71,7 @@ function look({ state, title, miner, own }) {
   if (!miner) return { state, title };
   // Several nodes can mine to one address, so a block does not show which of them has found it.
   const payee = own ? `this node's mining address, ${miner}` : miner;
-  return { state, title: `${title}, pays ${payee}`, color: colorOf(miner, own), badge: own ? "yours" : "" };
+  return { state, title: `${title}, pays ${payee}`, color: colorOf(miner, own), badge: own ? "this node" : "" };
 }
 
 function drawBlocks() {
@@ -136,7 +136,9 @@ function patch(old, fresh) {
 async function update() {
   // A fresh copy of a form lacks what the user has entered, and the message about it.
   if (document.querySelector("main form")) return;
-  const response = await fetch(location.href, { signal: AbortSignal.timeout(PAGE_TIMEOUT_MS) });
+  // Behind a proxy, only the browser may know the address that the page "Connect" must show.
+  const headers = { "X-Explorer-Origin": location.origin };
+  const response = await fetch(location.href, { headers, signal: AbortSignal.timeout(PAGE_TIMEOUT_MS) });
   // An error page is replaced once its subject exists, but a busy node does not blank a good page.
   if (response.status >= 500) throw new Error(`status ${response.status}`);
   // DOMParser does not execute scripts.
@@ -208,3 +210,5 @@ function subscribe() {
 drawBlocks();
 document.addEventListener("visibilitychange", subscribe);
 subscribe();
+// A proxy may hold back the event stream, whose opening would cause this update.
+if (document.getElementById("connect")) scheduleUpdate();

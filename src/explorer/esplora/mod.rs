@@ -4,12 +4,13 @@
 //! |---|---|
 //! | `view` | consistent reads of the chain, the index and the mempool |
 //! | `json` | the transaction format |
-//! | `transactions`, `addresses`, `blocks`, `mempool` | the `GET` endpoints |
+//! | `transactions`, `addresses`, `blocks`, `mempool`, `connect` | the `GET` endpoints |
 //! | `broadcast`, `faucet` | the `POST` endpoints |
 
 mod addresses;
 mod blocks;
 mod broadcast;
+mod connect;
 mod faucet;
 mod json;
 mod mempool;
@@ -31,6 +32,7 @@ type ApiResult = Result<axum::response::Response, RequestError>;
 /// Returns the routes, relative to `/api`.
 pub(super) fn routes() -> Router<Arc<Site>> {
     missing_value_routes()
+        .route("/connect", get(connect::connect))
         .route("/faucet", post(faucet::pay))
         .route("/tx", post(broadcast::transaction))
         .route("/txs/package", post(broadcast::package))

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::{Path, Query, State};
 use axum::response::Html;
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
+use qrcode::QrCode;
+use qrcode::render::svg;
 use quarry_chain::ChainReader;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{COIN, PubkeyHash, Txid};
@@ -12,7 +14,7 @@ use quarry_core::util::format::count;
 use quarry_mempool::AddressDelta;
 use serde::Deserialize;
 
-use super::layout::{self, card, tx_link};
+use super::layout::{self, card, copyable, tx_link};
 use crate::error::RequestError;
 use crate::format::utc;
 use crate::regtest;
@@ -87,7 +89,10 @@ pub(super) async fn address(
                 "Address"
                 @if let Some(label) = regtest::label(site, owner) { " " span.badge { (label) } }
             }
-            section.card #summary { (summary(&address, &balance, &delta)) }
+            section.card.with-qr #summary {
+                (summary(&address, &balance, &delta))
+                (qr_code(&address))
+            }
             (unconfirmed(&delta.txids))
             (card("history", "Transactions", history))
         };
@@ -227,8 +232,8 @@ fn balance_changes(
 fn summary(address: &Address, balance: &Balance, delta: &AddressDelta) -> Markup {
     html! {
         dl.facts {
-            dt { "Address" } dd.mono { (address) }
-            dt { "Public key hash" } dd.mono { (address.pubkey_hash()) }
+            dt { "Address" } dd.mono { (copyable(address.to_string())) }
+            dt { "Public key hash" } dd.mono { (copyable(address.pubkey_hash().to_string())) }
             dt { "Balance" }
             dd { (coins_text(balance.satoshis)) " in " (count(balance.coins, "unspent output")) }
             @if delta.received > 0 {
@@ -239,6 +244,15 @@ fn summary(address: &Address, balance: &Balance, delta: &AddressDelta) -> Markup
             }
         }
     }
+}
+
+/// Draws the bare address. A `bitcoin:` URI would open a wallet with real bitcoins.
+fn qr_code(address: &Address) -> Markup {
+    let code = QrCode::new(address.to_string()).expect("an address fits in a QR code");
+    let file = code.render::<svg::Color>().build();
+    // HTML has no XML declaration.
+    let element = file.split_once("?>").map_or(file.as_str(), |(_, element)| element);
+    html! { div.qr role="img" aria-label="QR code of the address" { (PreEscaped(element)) } }
 }
 
 fn unconfirmed(txids: &[Txid]) -> Markup {

@@ -28,9 +28,10 @@ macro_rules! asset {
     };
 }
 
-const ASSETS: [Asset; 7] = [
+const ASSETS: [Asset; 8] = [
     asset!("/style.css", CSS),
     asset!("/live.js", SCRIPT),
+    asset!("/copy.js", SCRIPT),
     asset!("/icon.svg", "image/svg+xml"),
     asset!("/shared/theme.css", CSS),
     asset!("/shared/block-tree.css", CSS),

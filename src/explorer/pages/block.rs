@@ -13,8 +13,8 @@ use quarry_core::util::format::{count, tail};
 
 use super::bytes::{Annotated, Role};
 use super::layout::{
-    self, BlockState, Paging, address_link, block_link, card, format_value, input_excerpt,
-    short_block_link, short_link, tx_link,
+    self, BlockState, Paging, address_link, block_link, card, copyable, format_value,
+    input_excerpt, short_block_link, short_link, tx_link,
 };
 use crate::error::RequestError;
 use crate::format::{difficulty, readable, utc};
@@ -91,7 +91,7 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
     html! {
         section.card #summary {
             dl.facts {
-                dt { "Hash" } dd.mono { (info.hash) }
+                dt { "Hash" } dd.mono { (copyable(info.hash.to_string())) }
                 @if info.in_active_chain {
                     dt { "Confirmations" }
                     dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
@@ -100,12 +100,12 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
                 }
                 dt { "Time" } dd { (utc(header.time)) }
                 @if *height > 0 {
-                    dt { "Previous block" } dd { (block_link(&header.prev_block)) }
+                    dt { "Previous block" } dd { (copyable(block_link(&header.prev_block))) }
                 }
                 @if let Some(next) = next {
-                    dt { "Next block" } dd { (block_link(&next)) }
+                    dt { "Next block" } dd { (copyable(block_link(&next))) }
                 }
-                dt { "Merkle root" } dd.mono { (header.merkle_root) }
+                dt { "Merkle root" } dd.mono { (copyable(header.merkle_root.to_string())) }
                 dt { "Chain work" } dd.mono { (info.chainwork) }
                 @if let Some(block) = block {
                     dt { "Size" }

@@ -93,7 +93,7 @@ pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, Requ
                     td.short data-miner=[address] data-own[is_own] {
                         (block.height)
                         @if is_own {
-                            " " span.badge title="Pays this node's mining address" { "yours" }
+                            " " span.badge title="Pays this node's mining address" { "this node" }
                         }
                     }
                     td { (short_block_link(&block.hash)) }

@@ -14,7 +14,7 @@ use quarry_miner::{AutoMining, MinerHandle, MinerStatus};
 use quarry_network::Condition;
 
 use super::block_tree::block_tree;
-use super::layout::{self, block_link, card, tx_link};
+use super::layout::{self, block_link, card, copyable, tx_link};
 use super::transaction::removal_label;
 use super::{blocks, charts, forks};
 use crate::error::RequestError;
@@ -127,11 +127,11 @@ fn node(site: &Site, tip: &Tip) -> Markup {
         dl.facts {
             dt { "Name" } dd { (site.node_name()) }
             @if let Some(peer_id) = site.peer_id() {
-                dt { "Peer ID" } dd.mono { (peer_id) }
+                dt { "Peer ID" } dd.mono { (copyable(peer_id)) }
             }
             dt { "Network" } dd { (spec.name) }
-            dt { "Chain ID" } dd.mono { (spec.chain_id()) }
-            dt { "Tip" } dd { (block_link(&tip.hash)) }
+            dt { "Chain ID" } dd.mono { (copyable(spec.chain_id().to_string())) }
+            dt { "Tip" } dd { (copyable(block_link(&tip.hash))) }
             dt { "Tip time" } dd { (utc(tip.header.time)) }
             dt { "Difficulty" } dd { (difficulty(tip_difficulty)) }
             @if let Some(miner) = miner.filter(|miner| miner.running) {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use axum::response::Html;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Markup, Render, html};
 use quarry_chain::HeaderInfo;
 use quarry_core::keys::Address;
 use quarry_core::primitives::{BlockHash, PubkeyHash, Txid, UncheckedAmount};
@@ -32,6 +32,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
                 link rel="stylesheet" href="/shared/block-tree.css";
                 link rel="stylesheet" href="/style.css";
                 script type="module" src="/live.js" {}
+                script type="module" src="/copy.js" {}
             }
             body {
                 header {
@@ -45,6 +46,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
                         a href="/forks" { "Forks" }
                         a href="/peers" { "Peers" }
                         @if site.context.faucet.is_some() { a href="/faucet" { "Faucet" } }
+                        a href="/connect" { "Connect" }
                     }
                     form action="/search" role="search" {
                         input type="search" name="q" aria-label="Search" autocomplete="off"
@@ -79,6 +81,27 @@ fn auto_mining(site: &Site) -> Markup {
 /// Renders a titled section. Live updates match sections by `id`.
 pub(super) fn card(id: &str, title: &str, body: Markup) -> Markup {
     html! { section.card id=(id) { h2 { (title) } (body) } }
+}
+
+/// Renders `value` with a button that copies its text.
+pub(super) fn copyable(value: impl Render) -> Markup {
+    html! { span.copyable { span { (value) } (copy_button()) } }
+}
+
+/// Renders a command or a program, with a button that copies it.
+pub(super) fn code_block(text: &str) -> Markup {
+    html! { div.copyable.code { pre { (text) } (copy_button()) } }
+}
+
+fn copy_button() -> Markup {
+    html! {
+        button.copy type="button" title="Copy" aria-label="Copy" {
+            svg viewBox="0 0 16 16" aria-hidden="true" {
+                rect x="5.5" y="5.5" width="9" height="9" rx="2" {}
+                path d="M3 10.5a1.5 1.5 0 0 1-1.5-1.5v-6a1.5 1.5 0 0 1 1.5-1.5h6a1.5 1.5 0 0 1 1.5 1.5" {}
+            }
+        }
+    }
 }
 
 /// The `?page=N` query parameter, counted from 1.

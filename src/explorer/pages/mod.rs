@@ -1,5 +1,5 @@
 //! The explorer's HTML pages, one module per route, and their shared parts. The pages are complete
-//! without JavaScript, except for the block tree and live updates.
+//! without JavaScript, except for the block tree, live updates and the copy buttons.
 
 mod address;
 mod assets;
@@ -8,6 +8,7 @@ mod block_tree;
 mod blocks;
 mod bytes;
 mod charts;
+mod connect;
 mod error;
 mod faucet;
 mod forks;
@@ -39,6 +40,7 @@ pub(super) fn routes(site: &Arc<Site>) -> Router<Arc<Site>> {
         .route("/blocks", get(blocks::blocks))
         .route("/forks", get(forks::forks))
         .route("/peers", get(peers::peers))
+        .route("/connect", get(connect::connect))
         .route("/faucet", get(faucet::form).post(faucet::submit))
         .route("/block/{id}", get(block::block))
         .route("/tx/{txid}", get(transaction::transaction))

@@ -1,10 +1,10 @@
-//! Tests with Python libraries from PyPI: `python-bitcoinlib` as RPC client and signer, and `embit`
-//! as an offline signer.
+//! Tests with Python libraries from PyPI: `python-bitcoinlib` as RPC client and signer, `embit`
+//! as an offline signer, and `bdkpython` as a wallet.
 
 use std::path::Path;
 
 use bitcoincore_rpc::{Auth, Client, RpcApi};
-use quarry_clients::harness::{command, stdout_of};
+use quarry_clients::harness::{FREE_PORTS, Process, command, quarry, stdout_of};
 use quarry_clients::{Node, python};
 use serde_json::{Value, json};
 
@@ -51,4 +51,29 @@ fn embit_signs_offline() {
     let coin = call("gettxout", &[txid, json!(0)]);
     assert_eq!(coin["confirmations"], json!(1));
     assert_eq!(coin["scriptPubKey"]["address"], json!(to));
+}
+
+#[test]
+fn connect_snippet_syncs_and_pays_on_regtest() {
+    let node = Node::start();
+    run("connect_snippet.py", &[&node.esplora_url(), "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"]);
+}
+
+#[test]
+fn connect_snippet_syncs_and_pays_on_a_network_with_its_own_genesis_block() {
+    let directory = tempfile::tempdir().expect("a temporary directory can be created");
+    let in_directory = |arguments: &[&str]| {
+        let mut command = quarry();
+        command.arg("--datadir").arg(directory.path()).args(arguments);
+        command
+    };
+    let nobody = "1111111111111111111114oLvT2";
+    stdout_of(&mut in_directory(&["init-blockchain", "--name", "team", "--address", nobody]));
+    let mut up = in_directory(&["up", "--no-mine", "--no-mdns", "--faucet", "1"]);
+    let mut node = Process::spawn_logged(up.args(FREE_PORTS));
+    let file = node.wait_until_up(&directory.path().join("team")).expect("the node starts");
+    stdout_of(&mut in_directory(&["mine", "2"]));
+
+    let explorer = file["explorer"].as_str().expect("node.json has the address");
+    run("connect_snippet.py", &[&format!("http://{explorer}/api"), "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH"]);
 }

@@ -20,7 +20,7 @@ use serde::Deserialize;
 
 use super::index_of;
 use super::layout::{
-    self, BlockState, card, format_value, input_excerpt, short_block_link, tx_link,
+    self, BlockState, card, copyable, format_value, input_excerpt, short_block_link, tx_link,
 };
 use crate::error::RequestError;
 use crate::regtest;
@@ -134,7 +134,7 @@ fn summary(details: &TxDetails, tip_height: u32) -> Markup {
     html! {
         section.card #summary {
             dl.facts {
-                dt { "Transaction ID" } dd.mono { (details.txid) }
+                dt { "Transaction ID" } dd.mono { (copyable(details.txid.to_string())) }
                 @match &details.status {
                     Status::Confirmed(block) => {
                         @let confirmations =
