@@ -126,7 +126,7 @@ fn rpc(site: &Site, visitor: &Visitor) -> Markup {
     }
 }
 
-/// Tells a viewer of a dashboard where the complete page is.
+/// Directs a viewer of a dashboard to the complete page.
 fn relayed(connection: &Connection) -> Markup {
     html! {
         p {

@@ -19,9 +19,13 @@ fn visit(site: &Site, headers: &str) -> (Value, String) {
     (serde_json::from_str(&data).expect("JSON"), text_of(&page))
 }
 
+fn on_regtest(ports: Ports) -> Site {
+    let config = Config { ports, ..Config::default() };
+    Site::start(TestChain::with_spec(ChainSpec::regtest()), None, config)
+}
+
 fn behind_an_entrance() -> Site {
-    let ports = Ports { published_p2p: "192.0.2.7:7657".parse().ok(), ..Ports::default() };
-    Site::with_config(Config { ports, ..Config::default() })
+    on_regtest(Ports { published_p2p: "192.0.2.7:7657".parse().ok(), ..Ports::default() })
 }
 
 #[test]
@@ -40,7 +44,7 @@ fn page_and_json_have_the_addresses_of_this_visitor() {
 
 #[test]
 fn visitor_who_may_not_broadcast_is_warned_and_gets_no_regtest_faucet() {
-    let site = Site::new();
+    let site = on_regtest(Ports::default());
     for (headers, can_broadcast) in [("", true), ("\r\nVia: proxy", false)] {
         let (data, page) = visit(&site, &format!("Host: localhost{headers}"));
         assert_eq!(data["can_broadcast"], can_broadcast);
