@@ -3,7 +3,9 @@
 use quarry_chain::testing::TestChain;
 use quarry_core::consensus::ChainSpec;
 use quarry_http::testing::exchange;
+use quarry_network::{NetworkHandle, NetworkMetrics, NetworkStatus};
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
 use super::{Site, text_of};
 use crate::{Config, Ports};
@@ -51,6 +53,25 @@ fn visitor_who_may_not_broadcast_is_warned_and_gets_no_regtest_faucet() {
         assert_eq!(data["faucet"].is_string(), can_broadcast);
         assert_eq!(page.contains("--esplora-broadcast all"), !can_broadcast);
     }
+}
+
+#[test]
+fn command_that_joins_a_private_network_has_a_placeholder_for_the_key() {
+    let (_sender, status) = watch::channel(NetworkStatus {
+        active: true,
+        peers: 0,
+        inbound: 0,
+        listening: Vec::new(),
+        external: vec!["/dns/a.example/tcp/9".to_owned()],
+        metrics: NetworkMetrics::default(),
+    });
+    let mut network = NetworkHandle::showing(status);
+    network.has_network_key = true;
+    let (data, page) = visit(&Site::with_network(Some(network)), "Host: localhost");
+    let invitation = data["invitation"].as_str().expect("an invitation");
+    assert!(invitation.ends_with("@a.example:9"), "{invitation}");
+    assert_eq!(data["needs_network_key"], true);
+    assert!(page.contains(&format!("quarry up --network-key-file KEY --join {invitation}")));
 }
 
 #[test]
