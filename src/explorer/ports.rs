@@ -53,11 +53,20 @@ impl Ports {
         if visitor.is_loopback() {
             return Some(advertised.address);
         }
-        if let Some(socket) = self.p2p.iter().find(|socket| accepts(**socket, visitor)) {
+        if self.is_node_host(visitor)
+            && let Some(socket) = self.p2p.iter().find(|socket| accepts(**socket, visitor))
+        {
             return Some(format!("{}:{}", visitor.host, socket.port()));
         }
         let is_reachable = self.p2p.iter().any(|socket| !socket.ip().is_loopback());
         (is_reachable || advertised.is_external).then_some(advertised.address)
+    }
+
+    /// Whether the visitor's host is the node's machine, rather than a proxy elsewhere or a tunnel.
+    pub(super) fn is_node_host(&self, visitor: &Visitor) -> bool {
+        let published_port = self.published_explorer().map(|address| address.port());
+        let is_own_port = visitor.port == self.explorer || Some(visitor.port) == published_port;
+        !visitor.is_loopback() && (is_own_port || visitor.is_local_connection)
     }
 
     /// Returns the RPC port on the loopback interface of the node's machine, if it is known.
@@ -132,13 +141,26 @@ mod tests {
     fn ordinary_node_is_at_the_visitors_host_if_it_listens_there() {
         let cases = [
             ("http://192.0.2.7:7669", Some("192.0.2.7:7667")),
-            ("https://a.example", Some("a.example:7667")),
+            ("http://a.example:7669", Some("a.example:7667")),
+            ("https://proxy.example", Some(INTERFACE)),
             ("http://localhost:9000", Some(INTERFACE)),
             ("http://[fd00::7]:7669", Some(INTERFACE)),
         ];
         check(&listening("0.0.0.0:7667"), None, &cases);
         check(&listening("[::]:9"), None, &[("http://[fd00::7]:7669", Some("[fd00::7]:9"))]);
         check(&listening("127.0.0.1:7667"), None, &[("http://192.0.2.7:7669", None)]);
+    }
+
+    #[test]
+    fn host_of_a_proxy_is_the_nodes_only_if_the_proxy_runs_on_its_machine() {
+        let ports = listening("0.0.0.0:7667");
+        for (is_local_connection, expected) in [(true, "a.example:7667"), (false, INTERFACE)] {
+            let visitor =
+                Visitor { is_local_connection, ..Visitor::at("https://a.example").unwrap() };
+            let advertised = Advertised { address: INTERFACE.to_owned(), is_external: false };
+            assert_eq!(ports.p2p_address(&visitor, advertised).as_deref(), Some(expected));
+            assert_eq!(ports.is_node_host(&visitor), is_local_connection);
+        }
     }
 
     #[test]

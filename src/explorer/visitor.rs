@@ -3,9 +3,9 @@
 //! A client can claim any address. The claim affects only the response to that client, so it must
 //! never decide what the client may do.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use axum::http::HeaderMap;
+use axum::extract::{ConnectInfo, Request};
 use axum::http::header::FORWARDED;
 use axum::http::uri::Authority;
 use quarry_http::{HostPolicy, Visited};
@@ -22,21 +22,27 @@ pub(super) struct Visitor {
     /// A name, an IPv4 address, or an IPv6 address in brackets.
     pub(super) host: String,
     pub(super) port: u16,
+    /// Whether the connection comes from the node's machine, as it does if a proxy runs there.
+    pub(super) is_local_connection: bool,
 }
 
 impl Visitor {
     /// Returns `None` if the address is unknown, as for a viewer of a lab's dashboard. The
     /// dashboard relays requests anonymously, and its `Host` is the node's internal address.
-    pub(super) fn of(hosts: &HostPolicy, headers: &HeaderMap) -> Option<Self> {
+    pub(super) fn of(hosts: &HostPolicy, request: &Request) -> Option<Self> {
+        let headers = request.headers();
         if headers.get(FORWARDED).is_some_and(|value| value == "for=unknown") {
             return None;
         }
         let reported = headers.get(BROWSER_ORIGIN).and_then(|value| value.to_str().ok());
-        if let Some(visitor) = reported.and_then(Self::at) {
-            return Some(visitor);
-        }
-        let Visited { scheme, authority } = hosts.visited(headers)?;
-        Self::at(&format!("{scheme}://{authority}"))
+        let mut visitor = reported.and_then(Self::at).or_else(|| {
+            let Visited { scheme, authority } = hosts.visited(headers)?;
+            Self::at(&format!("{scheme}://{authority}"))
+        })?;
+        let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
+        visitor.is_local_connection =
+            peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
+        Some(visitor)
     }
 
     /// Parses `SCHEME://HOST[:PORT]`.
@@ -56,6 +62,7 @@ impl Visitor {
             origin: origin.to_owned(),
             host: authority.host().to_ascii_lowercase(),
             port: authority.port_u16().unwrap_or(default_port),
+            is_local_connection: false,
         })
     }
 
@@ -99,12 +106,13 @@ mod tests {
             (&[("x-explorer-origin", "javascript://a")], upstream),
             (&[("forwarded", "for=unknown")], None),
         ] {
-            let mut headers = HeaderMap::new();
+            let mut request = Request::default();
+            let headers = request.headers_mut();
             headers.insert(HOST, HeaderValue::from_static("127.0.0.1:7669"));
             for (name, value) in added {
                 headers.insert(*name, HeaderValue::from_static(value));
             }
-            let visitor = Visitor::of(&hosts, &headers);
+            let visitor = Visitor::of(&hosts, &request);
             assert_eq!(visitor.map(|visitor| visitor.origin).as_deref(), origin, "{added:?}");
         }
     }

@@ -1,4 +1,5 @@
 # pip install bdkpython==3.1.1
+# python3 -i wallet.py
 import math
 
 import bdkpython as bdk

@@ -11,6 +11,6 @@ use crate::site::Site;
 use crate::visitor::Visitor;
 
 pub(super) async fn connect(State(site): State<Arc<Site>>, request: Request) -> ApiResult {
-    let visitor = Visitor::of(&site.hosts, request.headers());
+    let visitor = Visitor::of(&site.hosts, &request);
     json(Connection::new(&site, &request, visitor.as_ref()))
 }

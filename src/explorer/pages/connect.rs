@@ -18,14 +18,14 @@ const TUNNEL_PORT: u16 = 9000;
 
 /// `GET /connect`: renders the addresses as this visitor reaches them.
 pub(super) async fn connect(State(site): State<Arc<Site>>, request: Request) -> Html<String> {
-    let visitor = Visitor::of(&site.hosts, request.headers());
+    let visitor = Visitor::of(&site.hosts, &request);
     let connection = Connection::new(&site, &request, visitor.as_ref());
     let body = html! {
         h1 #connect { "Connect to " (connection.network) }
         @if let Some(visitor) = &visitor {
             (card("join", "Join with a node", join(&site, &connection)))
             @if let Some(url) = &connection.faucet {
-                (card("faucet", "Get coins", faucet(&site, url)))
+                (card("faucet", "Get coins", faucet(&site, visitor, url)))
             }
             (card("wallet", "Connect a wallet", wallet(&connection)))
             (card("rpc", "Use the node’s RPC", rpc(&site, visitor)))
@@ -58,12 +58,15 @@ fn join(site: &Site, connection: &Connection) -> Markup {
     }
 }
 
-fn faucet(site: &Site, url: &str) -> Markup {
+fn faucet(site: &Site, visitor: &Visitor, url: &str) -> Markup {
     let has_form = site.context.faucet.is_some();
     let link = html! { @if has_form { a href="/faucet" { (url) } } @else { (url) } };
+    // Unlike `quarry faucet`, curl also speaks HTTPS.
+    let endpoint = shell_word(format!("{}/api/faucet", visitor.origin).as_ref());
+    let command = format!(r#"curl -d '{{"address": "ADDRESS"}}' {endpoint}"#);
     html! {
         dl.facts { dt { "Faucet" } dd.mono { (copyable(link)) } }
-        (code_block(&format!("quarry faucet --url {} ADDRESS", shell_word(url.as_ref()))))
+        (code_block(&command))
     }
 }
 
@@ -83,7 +86,11 @@ fn wallet(connection: &Connection) -> Markup {
             }
         }
         @if let Some(snippet) = &connection.snippet {
-            p { "This Python program creates a BDK wallet for this network, and syncs it." }
+            p {
+                "This program creates a BDK wallet, which lasts until Python exits. Run it with "
+                code { "python3 -i wallet.py" } ", get coins for its address, and then call "
+                code { "sync()" } " and " code { "pay(ADDRESS, SATOSHIS)" } "."
+            }
             (code_block(snippet))
         }
     }
@@ -104,7 +111,7 @@ fn rpc(site: &Site, visitor: &Visitor) -> Markup {
         format!("kubectl port-forward service/RELEASE-entrance {TUNNEL_PORT}:{}", ports.rpc)
     } else {
         let port = ports.host_rpc_port().map_or("RPC_PORT".to_owned(), |port| port.to_string());
-        let host = if visitor.is_loopback() { "NODE_HOST" } else { visitor.bare_host() };
+        let host = if ports.is_node_host(visitor) { visitor.bare_host() } else { "NODE_HOST" };
         format!("ssh -N -L {TUNNEL_PORT}:127.0.0.1:{port} {host}")
     };
     let commands = format!(

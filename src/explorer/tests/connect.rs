@@ -45,6 +45,14 @@ fn page_and_json_have_the_addresses_of_this_visitor() {
 }
 
 #[test]
+fn commands_behind_an_https_proxy_work_and_keep_the_wallet_open() {
+    let headers = "Host: localhost\r\nX-Explorer-Origin: https://a.example";
+    let (_, page) = visit(&on_regtest(Ports::default()), headers);
+    let faucet = "curl -d '{&quot;address&quot;: &quot;ADDRESS&quot;}' https://a.example/api/faucet";
+    assert!(page.contains(faucet) && page.contains("python3 -i wallet.py"), "{page}");
+}
+
+#[test]
 fn visitor_who_may_not_broadcast_is_warned_and_gets_no_regtest_faucet() {
     let site = on_regtest(Ports::default());
     for (headers, can_broadcast) in [("", true), ("\r\nVia: proxy", false)] {
