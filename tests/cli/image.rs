@@ -64,6 +64,19 @@ fn node_in_a_container_says_how_to_publish_its_explorer() {
 }
 
 #[test]
+fn replica_logs_the_page_of_the_entrance_instead_of_its_own_addresses() {
+    let mut datadir = regtest();
+    datadir.set("QUARRY_REPLICA", "1");
+    datadir.set("QUARRY_PUBLISHED_PORT", "0");
+    datadir.set("QUARRY_PUBLISHED_EXPLORER", "192.0.2.7:7659");
+    let _node = datadir.up(&["--faucet", "1"]);
+    wait_until("the summary", || log(&datadir).contains("node is up"));
+    let log = log(&datadir);
+    assert!(log.contains("http://192.0.2.7:7659/connect"), "{log}");
+    assert!(!log.contains("docker port") && !log.contains("invitation="), "{log}");
+}
+
+#[test]
 fn replica_logs_one_line_for_a_block_that_it_has_mined() {
     let mut datadir = regtest();
     datadir.set("QUARRY_REPLICA", "1");

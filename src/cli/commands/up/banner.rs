@@ -12,9 +12,6 @@ use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::published;
 
-/// The number of hexadecimal digits of the chain ID that the banner shows.
-const CHAIN_ID_DIGITS: usize = 16;
-
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
 pub(super) struct Summary {
@@ -51,21 +48,15 @@ pub(super) struct Summary {
     /// Describes the blocks that are mined on a timer or for each transaction, if there are any.
     #[serde(skip)]
     auto_mining: Option<String>,
-    /// Example commands that address this node.
+    /// The command that shows all that the banner leaves out.
     #[serde(skip)]
-    commands: Vec<String>,
+    status_command: String,
     /// Whether the node has a list of allowed peers.
     #[serde(skip)]
     is_restricted: bool,
-    /// Whether nodes on the LAN can find this one.
-    #[serde(skip)]
-    has_mdns: bool,
     /// Notes for the user, such as how to reach an explorer inside a container.
     #[serde(skip)]
     notes: Vec<String>,
-    /// The address in the invitation.
-    #[serde(skip)]
-    invitation_address: String,
     /// Whether `--upnp` has found no external address.
     #[serde(skip)]
     pub(super) has_upnp_failed: bool,
@@ -88,13 +79,17 @@ struct Faucet {
 
 impl Faucet {
     fn describe(&self) -> String {
-        let url = published::url(&self.url);
+        format!("{} ({})", published::url(&self.url), self.terms())
+    }
+
+    /// Says how much the faucet pays, and whose coins.
+    fn terms(&self) -> String {
         let wallet = match self.wallet.as_deref() {
-            None => return format!("{url} (from regtest's own key)"),
+            None => return "from regtest's own key".to_owned(),
             Some("") => "the default wallet".to_owned(),
             Some(name) => format!("the wallet '{name}'"),
         };
-        format!("{url} (up to {} per request, from {wallet})", self.cap)
+        format!("up to {} per request, from {wallet}", self.cap)
     }
 }
 
@@ -107,10 +102,6 @@ impl Summary {
         peer_addresses: Vec<String>,
     ) -> Self {
         let explorer = Endpoints::local(endpoints.explorer);
-        // A node that does not mine does not create a wallet.
-        let wallet_command =
-            if context.wallet_file.exists() { "list-addresses" } else { "create-wallet" };
-        let commands = ["status", wallet_command, "rpc help", "rpc getblockchaininfo"];
         let spec = &config.spec;
         Self {
             version: env!("CARGO_PKG_VERSION"),
@@ -138,12 +129,10 @@ impl Summary {
             funded: None,
             mocktime: None,
             auto_mining: config.auto_mining.describe(),
-            commands: commands.map(|words| context.wallet_command(words)).into(),
+            status_command: context.command("status"),
             invitation: None,
             is_restricted: context.settings.allow_peer.is_some(),
-            has_mdns: config.mdns && !endpoints.p2p.ip().is_loopback(),
             notes: startup_notes(context, config, endpoints),
-            invitation_address: String::new(),
             has_upnp_failed: false,
             network_key: config
                 .network_key_file
@@ -153,9 +142,8 @@ impl Summary {
     }
 
     /// Adds the node's invitation to the summary.
-    pub(super) fn invite(&mut self, invitation: Option<Invitation>) {
-        self.invitation_address = invitation.as_ref().map(Invitation::address).unwrap_or_default();
-        self.invitation = invitation.as_ref().map(ToString::to_string);
+    pub(super) fn invite(&mut self, invitation: Option<&Invitation>) {
+        self.invitation = invitation.map(ToString::to_string);
     }
 
     /// Returns the multiaddr to give to other nodes, preferring one that is not on loopback.
@@ -174,6 +162,9 @@ impl Summary {
         for note in &self.notes {
             tracing::info!("{note}");
         }
+        // The entrance's page has the addresses that work outside a network of containers.
+        let is_direct = !published::is_behind_entrance();
+        let faucet = self.faucet.as_ref();
         tracing::info!(
             version = self.version,
             network = self.network,
@@ -182,11 +173,12 @@ impl Summary {
             mining_address = self.mining_address.as_deref().unwrap_or("off"),
             p2p = self.p2p,
             rpc = self.rpc,
-            explorer = published::url(&self.explorer),
-            faucet = self.faucet.as_ref().map(Faucet::describe),
+            explorer = is_direct.then(|| published::url(&self.explorer)),
+            faucet = faucet.map(if is_direct { Faucet::describe } else { Faucet::terms }),
             stratum = self.stratum.as_deref().unwrap_or("off"),
-            peer = self.peer_address().unwrap_or("unknown"),
-            invitation = self.invitation,
+            peer = is_direct.then(|| self.peer_address().unwrap_or("unknown")),
+            invitation = self.invitation.as_deref().filter(|_| is_direct),
+            connect = published::connect_page(),
             "node is up"
         );
     }
@@ -195,7 +187,6 @@ impl Summary {
     pub(super) fn detached(&self, context: &Context) -> String {
         let mut lines = self.facts();
         lines.extend([
-            String::new(),
             format!("The node runs in the background as process {}.", self.pid),
             format!("Log: {}", context.network().log_file().display()),
             format!("To stop it: {}", context.command("stop")),
@@ -203,14 +194,21 @@ impl Summary {
         lines.join("\n")
     }
 
-    /// Returns the title and the table of the node's settings and addresses, and its invitation.
+    /// Returns the title, the table, the notes, any test accounts, and the command that shows more.
     fn facts(&self) -> Vec<String> {
         let mut lines = vec![format!("Quarry {}", self.version), String::new()];
         for (name, value) in self.rows() {
-            lines.push(format!("  {name:<12} {value}"));
+            lines.push(format!("  {name:<9} {value}"));
         }
         for note in self.stepped_over.iter().chain(&self.notes) {
             lines.push(format!("  note: {note}"));
+        }
+        if self.has_upnp_failed {
+            lines.push(
+                "  note: --upnp has failed, so the invitation works only on the LAN; \
+                 the status command gives the cause"
+                    .to_owned(),
+            );
         }
         if let Some(time) = self.mocktime {
             lines.push(format!(
@@ -221,11 +219,12 @@ impl Summary {
             lines.push(String::new());
             lines.extend(funded.lines());
         }
-        lines.extend(self.invitation_lines());
+        lines.push(String::new());
+        lines.push(format!("For more, run: {}", self.status_command));
         lines
     }
 
-    /// Returns the names and values of the node's settings and addresses.
+    /// Returns the names and values of the settings and addresses that a user needs first.
     fn rows(&self) -> Vec<(&'static str, String)> {
         let mining = match &self.mining_address {
             Some(address) if self.cpu_share < 1.0 => format!(
@@ -236,17 +235,10 @@ impl Summary {
             None => self.auto_mining.clone().unwrap_or_else(|| "off".to_owned()),
         };
         let mut rows = vec![
-            (
-                "network",
-                format!("{} (chain id {}…)", self.network, &self.chain_id[..CHAIN_ID_DIGITS]),
-            ),
+            ("network", self.network.clone()),
             ("data dir", self.datadir.display().to_string()),
             ("mining", mining),
-            ("P2P", format!("{} (tcp)", self.p2p)),
-            ("RPC", self.rpc.clone()),
-            ("RPC cookie", self.cookie.display().to_string()),
             ("explorer", published::url(&self.explorer)),
-            ("Esplora API", published::url(&self.esplora)),
         ];
         if let Some(faucet) = &self.faucet {
             rows.push(("faucet", faucet.describe()));
@@ -254,61 +246,28 @@ impl Summary {
         if let Some(address) = &self.stratum {
             rows.push(("Stratum", format!("stratum+tcp://{address}")));
         }
+        match &self.invitation {
+            Some(invitation) if !self.is_restricted => {
+                rows.push(("to join", self.join_command(invitation)));
+                if let Some(key) = &self.network_key {
+                    rows.push(("", format!("KEY is a copy of {}", key.display())));
+                }
+            }
+            _ => rows.push(("P2P", self.p2p.clone())),
+        }
         rows
     }
 
-    /// Says how another node joins this one. Returns no lines if there is no invitation, or if the
-    /// node accepts only listed peers.
-    fn invitation_lines(&self) -> Vec<String> {
-        let invitation = match &self.invitation {
-            Some(invitation) if !self.is_restricted => invitation,
-            _ => return Vec::new(),
-        };
+    /// Returns the command with which another node joins this one.
+    fn join_command(&self, invitation: &str) -> String {
         let key_flag = if self.network_key.is_some() { " --network-key-file KEY" } else { "" };
-        let (introduction, other_lan) = if self.has_mdns {
-            (
-                "Nodes of this network on the same LAN find each other by mDNS.\n\
-                 Any other node joins this one with:",
-                ", but on another LAN,",
-            )
-        } else {
-            ("Another node joins this one with:", "")
-        };
-        let mut lines = vec![
-            String::new(),
-            introduction.to_owned(),
-            format!("  quarry up{key_flag} --join {invitation}"),
-        ];
-        if let Some(key) = &self.network_key {
-            lines.push(format!("  KEY is a copy of {}", key.display()));
-        }
-        lines.push(format!(
-            "  A node that is already on this network{other_lan} needs only --peer {}",
-            self.invitation_address
-        ));
-        if self.has_upnp_failed {
-            lines.push(
-                "  note: --upnp has failed, so this address works only on the LAN; \
-                 the status command gives the cause"
-                    .to_owned(),
-            );
-        }
-        lines
+        let limit = published::invitation_limit(invitation);
+        format!("quarry up{key_flag} --join {invitation}{limit}")
     }
 
-    /// Formats the summary for an interactive terminal, with commands to try.
+    /// Formats the summary for an interactive terminal.
     pub(super) fn banner(&self) -> String {
         let mut lines = self.facts();
-        lines.push(String::new());
-        lines.push("Try in another terminal:".to_owned());
-        lines.extend(self.commands.iter().map(|command| format!("  {command}")));
-        lines.push(String::new());
-        if self.mining_address.is_some() {
-            lines.push(
-                "If this node mines alone, a chain with more work can replace its blocks."
-                    .to_owned(),
-            );
-        }
         lines.push("q or Ctrl-C stops the node.".to_owned());
         lines.push(String::new());
         lines.join("\n")
@@ -362,9 +321,8 @@ mod tests {
     use super::*;
     use crate::cli::args::{Args, Command};
 
-    /// Returns the banner for the command line `words` followed by `up --no-mine`.
-    fn banner(words: &[&str]) -> String {
-        let words = words.iter().copied().chain(["up", "--no-mine"]);
+    /// Returns the banners of a terminal and of `--detach`, for the command line `words`.
+    fn banners(words: &[&str]) -> [String; 2] {
         let Args { global, command, .. } = Args::try_parse_from(words).expect("valid arguments");
         let Command::Up(up) = command else { panic!("up") };
         let context = Context::new(&global, *up).expect("valid context");
@@ -380,8 +338,8 @@ mod tests {
         let peer = "/ip4/10.0.0.7/tcp/1".to_owned();
         let invitation = format!("{}@{peer}", config.spec.chain_id()).parse().ok();
         let mut summary = Summary::new(&context, &config, &endpoints, vec![peer]);
-        summary.invite(invitation);
-        summary.banner()
+        summary.invite(invitation.as_ref());
+        [summary.banner(), summary.detached(&context)]
     }
 
     // The suggested commands must select the node's network, not the default one.
@@ -398,18 +356,30 @@ mod tests {
         {
             let mut words = vec!["quarry", "--datadir", datadir];
             words.extend(chain.iter().flat_map(|chain| ["--chain", *chain]));
-            let banner = banner(&words);
+            words.extend(["up", "--no-mine"]);
+            let [banner, _] = banners(&words);
             let chosen = chain.map_or_else(String::new, |chain| format!(" --chain {chain}"));
             let here = format!("quarry --datadir '{datadir}'{chosen}");
-            let status = format!("  {here} status\n");
+            let status = format!(": {here} status\n");
             let another = format!("  quarry up --join {}@10.0.0.7:1\n", spec.chain_id());
             assert!(banner.contains(&status) && banner.contains(&another), "{banner}");
-            assert!(banner.contains(" --peer 10.0.0.7:1\n"), "{banner}");
-            assert_eq!(banner.contains("mDNS"), chain != Some("regtest"), "{banner}");
-            // There is no wallet yet, so `list-addresses` would fail.
-            assert!(banner.contains("create-wallet\n"), "{banner}");
         }
     }
+
+    #[test]
+    fn default_banner_has_the_mining_address_and_the_invitation_in_twelve_lines() {
+        const ADDRESS: &str = "1BitcoinEaterAddressDontSendf59kuE";
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let datadir = tmp.path().to_str().expect("valid UTF-8");
+        let invitation = format!("--join {}@10.0.0.7:1\n", ChainSpec::dev().chain_id());
+        for banner in banners(&["quarry", "--datadir", datadir, "up", "--address", ADDRESS]) {
+            assert!(banner.split('\n').count() <= 12, "{banner}");
+            assert!(banner.contains(ADDRESS) && banner.contains(&invitation), "{banner}");
+            // Whether mDNS works can change while the node runs, so only `status` can say.
+            assert!(!banner.contains("mDNS"), "{banner}");
+        }
+    }
+
     #[test]
     fn join_command_includes_the_pre_shared_key() {
         let tmp = tempfile::tempdir().expect("create a directory");
@@ -417,7 +387,7 @@ mod tests {
         let key = tmp.path().join("swarm.key");
         let settings = tmp.path().join("quarry.toml");
         std::fs::write(settings, "network-key-file = 'swarm.key'").expect("write the file");
-        let banner = banner(&["quarry", "--datadir", datadir]);
+        let [banner, _] = banners(&["quarry", "--datadir", datadir, "up", "--no-mine"]);
         let another = "  quarry up --network-key-file KEY --join ";
         let copy = format!("  KEY is a copy of {}\n", key.display());
         assert!(banner.contains(another) && banner.contains(&copy), "{banner}");

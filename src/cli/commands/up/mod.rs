@@ -312,7 +312,7 @@ async fn finish_first_start(
     let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
 
     let mut summary = Summary::new(context, config, endpoints, addresses);
-    summary.invite(view.network().invitation());
+    summary.invite(view.network().invitation().as_ref());
     summary.has_upnp_failed = config.upnp && view.network().status().borrow().external.is_empty();
     summary.mocktime = view.mock_time();
     summary.funded = block_in_place(|| Accounts::read(context, view))?;
