@@ -20,15 +20,28 @@ pub(crate) fn can_have_guests(spec: &ChainSpec) -> bool {
 
 /// Returns whether the data directory has joined the selected network through a paced inviter.
 pub(crate) fn is_guest(context: &Context) -> CliResult<bool> {
+    if !can_have_guests(&context.spec) || is_replica() {
+        return Ok(false);
+    }
+    // `up --join` marks a guest by writing `no-mine`.
+    Ok(joined(context)?.no_mine == Some(true))
+}
+
+/// Returns the address in the invitation with which the data directory has joined the selected
+/// network, paced or not.
+pub(crate) fn inviter(context: &Context) -> CliResult<Option<String>> {
+    Ok(joined(context)?.peer.into_iter().flatten().next())
+}
+
+/// Reads the settings that `up --join` has written, if any.
+fn joined(context: &Context) -> CliResult<NodeSettings> {
     // The stored data is consulted even for a node on temporary data (`--ephemeral`), because that
     // node meets the same peers on the LAN.
     let file = context.selected.network(&context.spec).joined_file();
-    if !can_have_guests(&context.spec) || is_replica() || !file.exists() {
-        return Ok(false);
+    if !file.exists() {
+        return Ok(NodeSettings::default());
     }
-    let joined = NodeSettings::read(&file).or_fail()?;
-    // `up --join` marks a guest by writing `no-mine` to this file.
-    Ok(joined.no_mine == Some(true))
+    NodeSettings::read(&file).or_fail()
 }
 
 /// Returns the limit on a guest that starts with `settings`, or `None` if its user has lifted it.

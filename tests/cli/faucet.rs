@@ -1,6 +1,8 @@
 //! `--faucet`, through the `faucet` command of another user and through the form.
 
-use std::thread;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::{fs, thread};
 
 use serde_json::json;
 use test_support::cli::{DataDir, Node, wait_until};
@@ -64,6 +66,59 @@ fn faucet_limits_each_request_and_each_client_also_in_parallel() {
     datadir.run(&["mine", "1"]).ok();
     assert_eq!(datadir.balance(&to), "120");
     assert_eq!(guest.snapshot(), []);
+}
+
+/// Makes `guest` remember an inviter whose explorer is at `port`, as `up --join` does. No node
+/// dials that inviter, whose P2P port the test does not have.
+fn remember_inviter(guest: &DataDir, port: u16) {
+    fs::create_dir_all(guest.file("dev")).unwrap();
+    let peer = format!("peer = ['127.0.0.1:{}']", port - 2);
+    fs::write(guest.file("dev/joined.toml"), peer).unwrap();
+}
+
+fn explorer_port(node: &Node) -> u16 {
+    let (_, port) = explorer(node).trim_end_matches('/').rsplit_once(':').unwrap();
+    port.parse().unwrap()
+}
+
+#[test]
+fn guest_uses_the_faucet_of_its_inviter_unless_it_has_one() {
+    let (host, to) = (DataDir::new(), address());
+    host.run(&["mine", "2"]).ok();
+    let inviter = host.up(&["--no-mine", "--faucet", "2"]);
+    let [stopped, running, with_faucet] = [(); 3].map(|()| DataDir::new());
+    let _nodes = [running.up(&["--no-mine"]), with_faucet.up(&["--no-mine", "--faucet", "2"])];
+    for guest in [&stopped, &running, &with_faucet] {
+        remember_inviter(guest, explorer_port(&inviter));
+    }
+    stopped.run(&["faucet", &to]).ok();
+    running.run(&["faucet", &to]).ok();
+    with_faucet.run(&["faucet", &to]).fails(1, &["faucet is empty"]);
+    assert_eq!(host.json(&["rpc", "getmempoolinfo"])["size"], 2);
+}
+
+#[test]
+fn guest_does_not_use_the_faucet_of_another_network() {
+    let (host, guest) = (DataDir::new(), DataDir::new());
+    host.run(&["init-blockchain", "--address", &address()]).ok();
+    let stranger = host.up(&["--no-mine", "--faucet", "2"]);
+    remember_inviter(&guest, explorer_port(&stranger));
+    guest.run(&["faucet", &address()]).fails(1, &["no explorer of this network", "--url"]);
+}
+
+#[test]
+fn guest_follows_no_redirect_to_a_faucet() {
+    let (host, guest) = (DataDir::new(), DataDir::new());
+    let node = host.up(&["--no-mine", "--faucet", "2"]);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    remember_inviter(&guest, listener.local_addr().unwrap().port());
+    let location = format!("{}api/block-height/0", explorer(&node));
+    thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+        write!(stream, "HTTP/1.1 302 Found\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n")
+    });
+    guest.run(&["faucet", &address()]).fails(1, &["(302)", "--url"]);
 }
 
 #[test]

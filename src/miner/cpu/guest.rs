@@ -39,8 +39,7 @@ impl GuestMining {
 /// A request for blocks from a guest that does not mine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{}; to get coins from the network's faucet, run `quarry faucet ADDRESS --url URL` with the URL \
-     of the inviter's explorer",
+    "{}; to get coins from the network's faucet, run `quarry faucet ADDRESS`",
     GuestMining::Off.describe()
 )]
 pub struct GuestDoesNotMine;
