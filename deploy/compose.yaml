@@ -6,6 +6,8 @@ services:
   entrance:
     extends: {file: services.yaml, service: entrance}
     depends_on: [node]
+    environment:
+      - QUARRY_PUBLISHED_PORT=0
     ports: ["127.0.0.1::7667", "127.0.0.1::7668", "127.0.0.1::7669"]
   lab:
     extends: {file: services.yaml, service: lab}

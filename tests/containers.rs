@@ -69,6 +69,14 @@ fn team_shares_a_compose_network_and_restores_it() {
     run_script("tests/containers/team.sh");
 }
 
+/// Starts from the printed link: a guest joins, a BDK wallet pays the manual's shop, and the operator
+/// double-spends that payment. Also replaces six blocks.
+#[test]
+#[ignore = "`make test-containers` runs it"]
+fn one_link_connects_a_team_and_one_command_undoes_its_payment() {
+    run_script("tests/containers/connect.sh");
+}
+
 /// Three random walks of 30 steps scale, stop, kill, remove and recreate containers, and back up and
 /// restore.
 #[test]

@@ -54,6 +54,13 @@ holds() {
 
 render() { helm template quarry "$chart" "$@"; }
 
+# notes ARGUMENT…: `helm template` leaves the notes out, unless a template has their text.
+notes() {
+    rm -rf with-notes && cp -R "$chart" with-notes
+    echo 'notes: {{ include "quarry/templates/NOTES.txt" . | quote }}' > with-notes/templates/notes.yaml
+    helm template quarry with-notes --show-only templates/notes.yaml "$@"
+}
+
 # rejects TEXT ARGUMENT…
 rejects() { check "rejects ${*:2}" fails_with "$1" render "${@:2}"; }
 
@@ -215,6 +222,10 @@ test_entrance() {
     holds "a rendering that cannot see the volumes keeps their genesis block" \
         'the("ConfigMap").data["chain.toml"] | contains("message = \"Quarry lab\"")'
     holds "and gives none of their coins away" 'variable("QUARRY_FAUCET").value == "0"'
+    holds "the pods know the ports that the notes forward" 'variable("QUARRY_PUBLISHED_P2P").value == "127.0.0.1:7657",
+        [pods.containers[0].env[] | select(.name == "QUARRY_PUBLISHED_EXPLORER").value] == ["127.0.0.1:7659", "127.0.0.1:7659"]'
+    check "the notes forward them" prints '7657:7667 7658:7668 7659:7669' notes
+    check "and lead to the page that says how to connect" prints http://127.0.0.1:7659/connect notes
     rejects --dry-run=server --set lanAddress=192.0.2.7
     "$quarry" --chain dev chain show > dev.toml
     rejects 'genesis block' --set lanAddress=192.0.2.7 --set-file chainSpec=dev.toml
@@ -223,6 +234,9 @@ test_entrance() {
     load net "$chart" --set lanAddress=192.0.2.7 --set-file chainSpec=own/network.toml
     holds "lanAddress opens P2P and the explorer, but not RPC" \
         '[.[] | select(.spec.type == "NodePort").spec.ports[] | [.port, .nodePort]] == [[7667, 30657], [7669, 30659]]'
+    holds "the pods know those ports" 'variable("QUARRY_PUBLISHED_P2P").value == "192.0.2.7:30657",
+        [pods.containers[0].env[] | select(.name == "QUARRY_PUBLISHED_EXPLORER").value] == ["192.0.2.7:30659", "192.0.2.7:30659"]'
+    check "as do the notes" prints http://192.0.2.7:30659/connect notes --set lanAddress=192.0.2.7 --set-file chainSpec=own/network.toml
 }
 
 test_host_names() {

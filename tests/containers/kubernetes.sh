@@ -110,7 +110,7 @@ END
 
     kubectl port-forward service/quarry-dashboard 7660 > "$scratch/port-forward" 2>&1 &
     wait_for "a forwarded port serves the dashboard" prints '<title' curl --silent --fail "$DASHBOARD/"
-    url=$(bash -c "$(helm get notes quarry | grep 'get secret')")
+    url=$(bash -c "$(helm get notes quarry | grep 'get secret.*dashboard-token')")
     token=${url#"$DASHBOARD/#token="}
     check "the URL in the notes controls the dashboard" test "$(http_status --data "$action" \
         --header "Authorization: Bearer $token" "$DASHBOARD/api/action")" = 200

@@ -71,6 +71,12 @@ echo 'services: {node: {labels: [overridden]}}' > compose.override.yaml
 check "and its override" prints overridden compose config
 QUARRY_MINING_ADDRESS=$nobody check "three nodes start" up
 first=$(link)
+page=$(compose logs --no-color entrance | sed -n 's/.*Connect: //p')
+check "the entrance prints the page with the invitation" prints @127.0.0.1:7657 http "$page"
+check "a container of the project gets an invitation for that network" \
+    prints @entrance:7667 http --header 'Host: entrance:7669' "$page"
+check "the nodes print no other address of the explorer, and no invitation" \
+    test -z "$(compose logs --no-color node | grep -E 'docker port|explorer=|invitation=')"
 check "the printed link controls the lab" quietly http --header "Authorization: Bearer ${first#*token=}" \
     --data '{"action":"mining","on":false}' "${first%#*}api/action"
 password=$(compose exec -T lab cat /data/credentials/rpc-password)

@@ -19,6 +19,8 @@ that it extends the lists of RPC users and of host names.
   "QUARRY_LISTEN" "7667"
   "QUARRY_NO_MDNS" "true"
   "QUARRY_NODE_NAME" "node-$(ORDINAL)"
+  "QUARRY_PUBLISHED_EXPLORER" (print (include "quarry.published" .) "9")
+  "QUARRY_PUBLISHED_P2P" (print (include "quarry.published" .) "7")
   "QUARRY_RPC_AUTH" "$(LAB_RPC_AUTH)"
   "QUARRY_RPC_LISTEN" "0.0.0.0:7668"
   "QUARRY_THREADS" "1" }}

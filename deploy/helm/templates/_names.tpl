@@ -48,6 +48,11 @@ StatefulSet is already installed under it. In a dependency, .Chart.Name is the a
 {{- end }}
 {{- end }}
 
+{{/* The entrance's address outside the cluster, without the port's last digit: on the LAN, or as the notes forward it. */}}
+{{- define "quarry.published" -}}
+{{ if .Values.lanAddress }}{{ .Values.lanAddress }}:{{ include "quarry.portPrefix" . }}{{ else }}127.0.0.1:765{{ end }}
+{{- end }}
+
 {{/* The ports on the LAN without their last digit. */}}
 {{- define "quarry.portPrefix" -}}
 {{ .Values.portPrefix | default 3065 | int }}

@@ -65,6 +65,7 @@ spec:
                   name: {{ $credentials | quote }}
                   key: dashboard-token
             - {name: QUARRY_DATADIR, value: /data}
+            - {name: QUARRY_PUBLISHED_EXPLORER, value: "{{ include "quarry.published" . }}9"}
             - {name: QUARRY_RPC_PASSWORD_FILE, value: /secrets/rpc-password}
             - {name: QUARRY_RPC_USER, value: lab}
           ports:

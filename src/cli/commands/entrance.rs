@@ -12,10 +12,15 @@ use tokio::net::TcpListener;
 
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::foreground::run_with_workers;
+use crate::cli::published;
+use crate::cli::term::output::Output;
 
 /// The ports of P2P, RPC and the explorer, each with the kind of traffic that it carries.
 const PORTS: [(u16, Traffic); 3] =
     [(7667, Traffic::Bytes), (7668, Traffic::Http), (7669, Traffic::Http)];
+
+/// The page that says how to connect, as this container reaches it.
+const CONNECT_PAGE: &str = "http://127.0.0.1:7669/connect";
 
 /// Forwards the ports to the replica that `host_file` names, until a signal arrives.
 pub(super) fn run(host_file: &Path) -> CliResult {
@@ -27,6 +32,8 @@ pub(super) fn run(host_file: &Path) -> CliResult {
             let file = host_file.to_owned();
             tokio::spawn(forward(listener, traffic, move || locate(&file, port)));
         }
+        let page = published::connect_page().unwrap_or_else(|| published::url(CONNECT_PAGE));
+        Output::new(false).note(format_args!("Connect: {page}"));
         stop.cancelled().await;
         Ok(())
     })
