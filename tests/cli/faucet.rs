@@ -101,8 +101,8 @@ fn guest_uses_the_faucet_of_its_inviter_unless_it_has_one() {
 fn guest_does_not_use_the_faucet_of_another_network() {
     let (host, guest) = (DataDir::new(), DataDir::new());
     host.run(&["init-blockchain", "--address", &address()]).ok();
-    let stranger = host.up(&["--no-mine", "--faucet", "2"]);
-    remember_inviter(&guest, explorer_port(&stranger));
+    let other_node = host.up(&["--no-mine", "--faucet", "2"]);
+    remember_inviter(&guest, explorer_port(&other_node));
     guest.run(&["faucet", &address()]).fails(1, &["no explorer of this network", "--url"]);
 }
 
