@@ -119,16 +119,18 @@ fn node_that_is_asked_to_stop_leaves_nothing() {
 }
 
 #[test]
-fn summary_names_the_cookie_file() {
+fn json_summary_and_status_name_the_cookie_file() {
     let datadir = Regtest::new();
     let up = format!(
-        "cd \"$QUARRY_DATADIR\"; \"$quarry\" --datadir . up --detach {}",
+        "cd \"$QUARRY_DATADIR\"; \"$quarry\" --datadir . up --detach --json {}",
         FREE_PORTS.join(" ")
     );
     let real = fs::canonicalize(datadir.path()).expect("the directory exists");
     let cookie = real.join("regtest/.cookie");
-    let text = datadir.shell(&up).ok();
-    assert!(text.contains(&*cookie.to_string_lossy()), "{text}");
+    let status = "cd \"$QUARRY_DATADIR\"; \"$quarry\" --datadir . status";
+    for text in [datadir.shell(&up).ok(), datadir.shell(status).ok()] {
+        assert!(text.contains(&*cookie.to_string_lossy()), "{text}");
+    }
     datadir.run(&["stop"]).ok();
 
     let summary = datadir.detach(&["--ephemeral"]);
