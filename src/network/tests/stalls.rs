@@ -131,7 +131,7 @@ fn unreachable_peer_is_reported_with_its_real_cause() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let silent = cause(address);
-    let expected = "the handshake failed: timed out after 5s; it needs the same --network-key";
+    let expected = "the handshake failed: timed out after 5s; the node may be down";
     assert!(silent.contains(expected), "{silent}");
 
     std::thread::spawn(move || listener.incoming().for_each(drop));

@@ -75,8 +75,9 @@ pub(crate) fn is_handshake_aborted(error: &DialError) -> bool {
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
     let handshake_failure = |reason: &str| {
         format!(
-            "the handshake failed: {reason}; it needs the same --network-key-file on both nodes, \
-             or none, and an address that is not banned; behind a proxy, the node must be running"
+            "the handshake failed: {reason}; the node may be down behind a proxy or a published \
+             port; otherwise check that both nodes have the same --network-key-file, or none, and \
+             that this node's address is not banned"
         )
     };
     match error {
