@@ -2,10 +2,11 @@
 //! remote node.
 
 pub(crate) mod cli_params;
+mod liveness;
 pub(crate) mod node_file;
 
 use std::collections::HashMap;
-use std::io;
+use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,9 +21,11 @@ use ureq::http::StatusCode;
 use zeroize::Zeroizing;
 
 use crate::error::{RpcError, code};
+use crate::methods::control::GETRPCINFO;
 use crate::requests::{self, Request};
 use crate::server::cookie::{COOKIE_FILE, Cookie};
 
+use liveness::Heartbeat;
 use node_file::{NODE_FILE, NodeFile};
 
 /// TCP connect timeout. The node is expected on this host or the local network.
@@ -42,6 +45,12 @@ const NO_TIMEOUT: Option<Duration> = None;
 /// The members of a JSON-RPC response object. A result is read from its text, because reading it
 /// from a [`Value`] would turn the amount `0.00000001` into `1e-8`.
 type Reply = HashMap<String, Box<RawValue>>;
+
+/// An HTTP response that has arrived completely.
+struct Response {
+    status: StatusCode,
+    body: Vec<u8>,
+}
 
 /// Why an RPC call failed.
 #[derive(Debug, thiserror::Error)]
@@ -81,7 +90,7 @@ pub enum ClientError {
         reason: String,
     },
     /// The connection to a remote node was refused.
-    #[error("cannot connect to a node at {0}; check its `quarry up --rpc-listen` address")]
+    #[error("cannot connect to a node at {0}; check the tunnel, or its `--rpc-listen` address")]
     Unreachable(SocketAddr),
     /// The remote node rejected the user name and password.
     #[error(
@@ -226,7 +235,8 @@ impl Client {
         Self { path, ..self }
     }
 
-    /// Sends a request, and reads its result. There is no response timeout.
+    /// Sends a request, and reads its result. The call may take any time. For a remote node, it
+    /// fails with [`ClientError::Timeout`] once the node shows no sign of working on it.
     ///
     /// # Errors
     /// [`ClientError`]; [`ClientError::InvalidResponse`] if the result does not match `T`.
@@ -243,13 +253,14 @@ impl Client {
         self.send(request.method, &request.params, Some(timeout))
     }
 
-    /// Like [`get`](Self::get), for several requests in one batch.
+    /// Sends several requests in one batch, and reads their results. There is no response timeout.
     pub fn get_each<T: DeserializeOwned>(
         &self,
         requests: &[Request<T>],
     ) -> Result<Vec<T>, ClientError> {
         let batch = requests.iter().map(|request| envelope(request.method, &request.params));
-        let replies: Vec<Reply> = self.exchange(&batch.collect(), NO_TIMEOUT)?;
+        let response = self.post(&batch.collect(), NO_TIMEOUT, &Heartbeat::new())?;
+        let replies: Vec<Reply> = self.decode(&response)?;
         if replies.len() != requests.len() {
             let reason = format!("{} replies to {} requests", replies.len(), requests.len());
             return Err(self.bad_response(reason));
@@ -267,8 +278,8 @@ impl Client {
         T::deserialize(result).map_err(|error| self.unexpected_result(request.method, &error))
     }
 
-    /// Calls a method that the user has named, with an array or object of parameters. There is no
-    /// response timeout.
+    /// Calls a method that the user has named, with an array or object of parameters. It waits as
+    /// [`get`](Self::get) does.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -283,8 +294,36 @@ impl Client {
         params: &Value,
         timeout: Option<Duration>,
     ) -> Result<T, ClientError> {
-        let reply = self.exchange(&envelope(method, params), timeout)?;
+        let request = envelope(method, params);
+        let is_remote = self.file.is_none();
+        let response = if is_remote && timeout.is_none() {
+            self.post_and_watch(method, request)?
+        } else {
+            self.post(&request, timeout, &Heartbeat::new())?
+        };
+        let reply = self.decode(&response)?;
         self.read(method, self.result_of(&reply)?)
+    }
+
+    /// Posts a call of `method`, and waits for as long as the node works on it.
+    fn post_and_watch(&self, method: &str, request: Value) -> Result<Response, ClientError> {
+        let client = self.clone();
+        let call = move |heartbeat: &Heartbeat| client.post(&request, NO_TIMEOUT, heartbeat);
+        liveness::watch(call, |age, timeout| self.is_in_progress(method, age, timeout))
+            .unwrap_or_else(|| Err(ClientError::Timeout(self.address())))
+    }
+
+    /// Asks the node whether it works on the call of `method` that was sent `age` ago.
+    fn is_in_progress(&self, method: &str, age: Duration, timeout: Duration) -> bool {
+        let probe = envelope(GETRPCINFO.name, &json!([]));
+        match self.post(&probe, Some(timeout), &Heartbeat::new()) {
+            // Long calls, perhaps including this one, have taken all of the server's permits.
+            Ok(response) if response.status == StatusCode::SERVICE_UNAVAILABLE => true,
+            Ok(response) => self
+                .decode::<Value>(&response)
+                .is_ok_and(|reply| liveness::lists_call(&reply["result"], method, age)),
+            Err(_) => false,
+        }
     }
 
     /// Deserializes the JSON text of a result of `method`.
@@ -292,13 +331,14 @@ impl Client {
         serde_json::from_str(result).map_err(|error| self.unexpected_result(method, &error))
     }
 
-    /// Posts a request or a batch, and deserializes the response body. Any HTTP status but 401 is
-    /// ignored, because the body carries the JSON-RPC error.
-    fn exchange<T: DeserializeOwned>(
+    /// Posts a request or a batch, once. Any HTTP status but 401 is accepted, because the body
+    /// carries the JSON-RPC error.
+    fn post(
         &self,
         request: &Value,
         timeout: Option<Duration>,
-    ) -> Result<T, ClientError> {
+        heartbeat: &Heartbeat,
+    ) -> Result<Response, ClientError> {
         let mut response = self
             .agent
             .post(format!("http://{}{}", self.address(), self.path))
@@ -317,13 +357,20 @@ impl Client {
             });
         }
 
-        let body = response
-            .body_mut()
-            .with_config()
-            .limit(MAX_RESPONSE_BYTES)
-            .read_to_string()
-            .map_err(|error| self.transport_error(error))?;
-        serde_json::from_str(&body).map_err(|_| {
+        let reader = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).reader();
+        let mut body = Vec::new();
+        heartbeat
+            .on_reads(reader)
+            .read_to_end(&mut body)
+            .map_err(|error| self.transport_error(error.into()))?;
+        Ok(Response { status, body })
+    }
+
+    /// Deserializes the body of a response.
+    fn decode<T: DeserializeOwned>(&self, response: &Response) -> Result<T, ClientError> {
+        let Response { status, body } = response;
+        serde_json::from_slice(body).map_err(|_| {
+            let body = String::from_utf8_lossy(body);
             let text = truncate(body.trim(), MAX_QUOTED_CHARS);
             self.bad_response(format!("HTTP {status}: {text}"))
         })
@@ -376,6 +423,7 @@ impl Client {
                 self.connection_error()
             }
             ureq::Error::Timeout(_) => ClientError::Timeout(self.address()),
+            ureq::Error::Io(error) => self.bad_response(format!("the connection failed: {error}")),
             other => self.bad_response(other.to_string()),
         }
     }
