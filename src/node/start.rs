@@ -18,6 +18,7 @@ use quarry_explorer::ExplorerContext;
 use quarry_mempool::{MempoolHandle, Policy};
 use quarry_miner::{MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
 use quarry_network::{Controls, NetworkHandle};
+use quarry_rpc::results::{DecimalAmount, FixedSettings};
 use quarry_rpc::{
     ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
 };
@@ -205,7 +206,7 @@ impl Starting<'_> {
         let context = self.rpc_context(&view, endpoints, &restart);
         self.start_wallet_sync(Arc::clone(&context));
         let rpc = self.rpc_router(Arc::clone(&context), &cookie, users);
-        let explorer = self.start_explorer(&view, context);
+        let explorer = self.start_explorer(&view, &servers, context);
         self.serve_http(&servers, rpc, explorer);
 
         let node_file = node_file(self.config, endpoints, &view.network);
@@ -411,8 +412,20 @@ impl Starting<'_> {
             explorer: Some(endpoints.explorer),
             controls: self.config.controls.clone(),
             hash_rate: self.config.hash_rate,
+            settings: Some(self.fixed_settings(endpoints)),
             restart: restart.clone(),
         })
+    }
+
+    fn fixed_settings(&self, endpoints: &Endpoints) -> FixedSettings {
+        let config = &self.config;
+        FixedSettings {
+            mdns: config.mdns && !endpoints.p2p.ip().is_loopback(),
+            cpushare: config.cpu_share.get(),
+            stratum: endpoints.stratum,
+            faucet: config.faucet.map(DecimalAmount),
+            faucetwallet: (!config.spec.is_regtest()).then(|| config.faucet_wallet.clone()),
+        }
     }
 
     fn start_wallet_sync(&mut self, context: Arc<RpcContext>) {
@@ -432,7 +445,12 @@ impl Starting<'_> {
     }
 
     /// Starts the explorer's background work, and returns its routes.
-    fn start_explorer(&mut self, view: &NodeView, rpc: Arc<RpcContext>) -> Router {
+    fn start_explorer(
+        &mut self,
+        view: &NodeView,
+        servers: &Servers,
+        rpc: Arc<RpcContext>,
+    ) -> Router {
         let config = self.config;
         let context = ExplorerContext {
             chain: self.chain.clone(),
@@ -452,6 +470,7 @@ impl Starting<'_> {
             broadcast: config.esplora_broadcast,
             test_accounts: funding::test_accounts(&config.spec),
             time: self.time.clone(),
+            ports: servers.ports(),
         };
         let (router, background) =
             quarry_explorer::application(context, settings, self.cancel.clone());

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::restart::Restart;
 use super::server::active_calls::ActiveCalls;
 use crate::error::RpcError;
+use crate::results::FixedSettings;
 use crate::server::long_polls::LongPolls;
 
 /// Handles to the running node's services, shared by all RPC calls.
@@ -63,6 +64,8 @@ pub struct RpcContext {
     pub controls: Controls,
     /// The limit on the CPU miner's hash rate with which the node was started, if any.
     pub hash_rate: Option<HashRate>,
+    /// The other settings that `getnodeinfo` reports. `None` in a process that is no node.
+    pub settings: Option<FixedSettings>,
     /// Restarts the node's components, to restore a snapshot.
     pub restart: Restart,
 }
@@ -129,6 +132,7 @@ impl RpcContext {
             explorer: None,
             controls: Controls::default(),
             hash_rate: None,
+            settings: None,
             restart: Restart::default(),
         }
     }

@@ -40,10 +40,11 @@ pub use network::{
     setban_add, setban_remove, setlinks, setnetworkactive,
 };
 pub use wallet::{
-    SendFromParams, SpentOutput, createwallet, getaddressbalance, getaddressinfo, getbalances,
-    getnewaddress, getpayment, gettransaction, getwalletbalance, listaddresses, listpaymentchanges,
-    listpayments, listpayments_by_id, listunspent, listwallets, loadwallet, mergeoutputs, sendfrom,
-    signrawtransactionwithwallet, walletlock, walletpassphrase,
+    SendFromParams, SpentOutput, createwallet, createwallet_encrypted, getaddressbalance,
+    getaddressinfo, getbalances, getnewaddress, getpayment, gettransaction, getwalletbalance,
+    listaddresses, listaddresses_verbose, listpaymentchanges, listpayments, listpayments_by_id,
+    listunspent, listwallets, loadwallet, mergeoutputs, sendfrom, signrawtransactionwithwallet,
+    walletlock, walletpassphrase,
 };
 
 /// A call whose result is a `T`.
@@ -174,7 +175,8 @@ mod tests {
         assert_binds(getmininginfo());
         assert_binds(getminingstatus());
         assert_binds(reorg(ReorgParams {
-            depth,
+            depth: Some(depth),
+            address: Some(&address_text),
             drop: txids,
             double_spend: txids,
             unconfirm: txids,
@@ -212,6 +214,7 @@ mod tests {
         let payment = SendFromParams { from: None, to: address, amount, fee_rate, id: None };
         let spent = SpentOutput { outpoint, script_pubkey: hex, amount };
         assert_binds(createwallet(""));
+        assert_binds(createwallet_encrypted("", "secret"));
         assert_binds(getaddressbalance(&address_text));
         assert_binds(getaddressinfo(&address_text));
         assert_binds(getbalances());
@@ -221,6 +224,7 @@ mod tests {
         assert_binds(getwalletbalance(None));
         assert_binds(getwalletbalance(Some(address)));
         assert_binds(listaddresses());
+        assert_binds(listaddresses_verbose());
         assert_binds(listpaymentchanges("now", NonZeroU32::MIN, second));
         assert_binds(listpayments(None));
         assert_binds(listpayments(Some(1)));

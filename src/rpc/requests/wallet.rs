@@ -21,9 +21,10 @@ use crate::methods::wallet::raw::SIGNRAWTRANSACTIONWITHWALLET;
 use crate::methods::wallet::send::{MERGEOUTPUTS, SENDFROM};
 use crate::methods::wallet::unspent::LISTUNSPENT;
 use crate::results::{
-    CreateWallet, GetAddressBalance, GetAddressInfo, GetBalances, GetTransaction, GetWalletBalance,
-    ListAddresses, ListPaymentChanges, ListPayments, ListWallets, LoadWallet, MergeOutputs,
-    NewAddress, PaymentEntry, SendFrom, SignRawTransaction, UnspentEntry,
+    AddressEntry, CreateWallet, GetAddressBalance, GetAddressInfo, GetBalances, GetTransaction,
+    GetWalletBalance, ListAddresses, ListAddressesResult, ListPaymentChanges, ListPayments,
+    ListWallets, LoadWallet, MergeOutputs, NewAddress, PaymentEntry, SendFrom, SignRawTransaction,
+    UnspentEntry,
 };
 
 /// The parameters of [`sendfrom`].
@@ -55,6 +56,11 @@ pub struct SpentOutput<'a> {
 /// Creates and loads a wallet. The default wallet's name is empty.
 pub fn createwallet(name: &str) -> Request<CreateWallet> {
     Request::new(&CREATEWALLET, json!([name]))
+}
+
+/// Like [`createwallet`], for a wallet that is encrypted with `passphrase`.
+pub fn createwallet_encrypted(name: &str, passphrase: &str) -> Request<CreateWallet> {
+    Request::new(&CREATEWALLET, json!({ "wallet_name": name, "passphrase": passphrase }))
 }
 
 /// The balance of any address.
@@ -92,9 +98,15 @@ pub fn getwalletbalance(address: Option<Address>) -> Request<GetWalletBalance> {
     Request::new(&GETWALLETBALANCE, json!([address.map(|address| address.to_string())]))
 }
 
-/// The wallet's addresses.
+/// The wallet's receiving addresses.
 pub fn listaddresses() -> Request<ListAddresses> {
-    Request::new(&LISTADDRESSES, json!([]))
+    Request::for_variant(&LISTADDRESSES, ListAddressesResult::Plain, json!([]))
+}
+
+/// The wallet's receiving and change addresses, with their details.
+pub fn listaddresses_verbose() -> Request<Vec<AddressEntry>> {
+    let params = json!({ "include_change": true, "verbose": true });
+    Request::for_variant(&LISTADDRESSES, ListAddressesResult::Verbose, params)
 }
 
 /// The payments that have changed since `cursor`. The node waits for a change for up to `timeout`,

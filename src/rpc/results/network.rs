@@ -140,6 +140,13 @@ pub struct GetNodeInfo {
     pub chain: String,
     /// The network's chain ID.
     pub chainid: ChainId,
+    /// The network's chain spec, as TOML that `--chain` accepts.
+    // It is optional so that the lab can attach to the nodes of a network during their upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chainspec: Option<String>,
+    /// Present, and true, if no peer is connected, although the node has known peers before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cutoff: bool,
     /// Present, and true, if the network is private: the node has a pre-shared key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub networkkey: bool,
@@ -162,6 +169,28 @@ pub struct GetNodeInfo {
     pub blocktime: Option<f64>,
     /// The arguments that restore the settings with which the node was started.
     pub configured: ConfiguredControls,
+    /// The settings that stay fixed while the node runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings: Option<FixedSettings>,
+}
+
+/// The settings that stay fixed while the node runs.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct FixedSettings {
+    /// Whether the node looks for peers on the LAN with mDNS.
+    pub mdns: bool,
+    /// The fraction of its time that each mining thread hashes.
+    pub cpushare: f64,
+    /// The Stratum server's IP address and port, or null if the node does not serve it.
+    #[serde(deserialize_with = "nullable")]
+    pub stratum: Option<SocketAddr>,
+    /// The most coins that the faucet pays per request, or null if the node has no faucet.
+    #[serde(deserialize_with = "nullable")]
+    pub faucet: Option<DecimalAmount>,
+    /// The name of the wallet from which a faucet pays, which is empty for the default wallet. Null
+    /// on regtest, whose faucet has a key of its own.
+    #[serde(deserialize_with = "nullable")]
+    pub faucetwallet: Option<String>,
 }
 
 /// The arguments that restore the settings with which the node was started.

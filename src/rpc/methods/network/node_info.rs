@@ -1,4 +1,4 @@
-//! `getnodeinfo`: what a controller on another host needs to know about a node.
+//! `getnodeinfo`: what a command or a controller on another host needs to know about a node.
 //!
 //! A controller is a program, such as Quarry's lab, that runs experiments on nodes over RPC. It
 //! changes a node's allowed peers, link delays and hash rate. The result includes the values with
@@ -17,8 +17,8 @@ use crate::schema::method::{Call, Method, RpcResult};
 pub(crate) const GETNODEINFO: Method<GetNodeInfo> = Method {
     name: "getnodeinfo",
     params: &[],
-    description: "Quarry: returns the node's identity, listen addresses, system time and regtest \
-        settings.",
+    description: "Quarry: returns the node's identity, chain spec, listen addresses, system time \
+        and settings.",
     run: getnodeinfo,
 };
 
@@ -35,6 +35,8 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult<GetNodeInfo> {
         peerid: network.local_peer_id().to_owned(),
         chain: spec.name.clone(),
         chainid: spec.chain_id(),
+        chainspec: Some(spec.to_toml()),
+        cutoff: context.wallet_context().peers.is_cut_off(),
         networkkey: network.has_network_key,
         p2p: context.p2p,
         explorer: context.explorer,
@@ -48,5 +50,6 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult<GetNodeInfo> {
             links: context.controls.links.iter().map(describe).collect(),
             hashrate: context.hash_rate.map(HashRate::get),
         },
+        settings: context.settings.clone(),
     })
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use quarry_core::primitives::{Amount, PubkeyHash, Script};
 use quarry_core::util::input::{excerpt, trim};
 use quarry_core::util::limits::small_in_tests;
+use quarry_wallet::service::LoadedWallet;
 use quarry_wallet::service::addresses::{draw, groupings, labelled};
 use quarry_wallet::{
     AddressCoins, BalanceContext, Balances, Branch, OwnedAddress, TxStore, check_label,
@@ -15,9 +16,9 @@ use crate::context::RpcContext;
 use crate::error::{RpcError, code, db_read};
 use crate::json::raw_transaction::listed_address;
 use crate::results::{
-    AddressPurpose, DecimalAmount, GetAddressBalance, GetAddressInfo, GetAddressesByLabel,
-    GroupedAddress, LabelledAddress, ListAddressGroupings, ListAddresses, ListLabels, NewAddress,
-    OrderedMap,
+    AddressEntry, AddressPurpose, DecimalAmount, GetAddressBalance, GetAddressInfo,
+    GetAddressesByLabel, GroupedAddress, LabelledAddress, ListAddressGroupings, ListAddresses,
+    ListAddressesResult, ListLabels, NewAddress, OrderedMap,
 };
 use crate::schema::method::{
     Call, DefaultValue, Kind, Method, Param, RpcResult, optional, required,
@@ -57,11 +58,16 @@ pub(crate) const GETRAWCHANGEADDRESS: Method<NewAddress> = Method {
     run: getrawchangeaddress,
 };
 
-pub(crate) const LISTADDRESSES: Method<ListAddresses> = Method {
+pub(crate) const LISTADDRESSES: Method<ListAddressesResult> = Method {
     name: "listaddresses",
-    params: &[optional("include_change", Kind::Boolean, "Include change addresses")
-        .with_default(DefaultValue::Boolean(false))],
-    description: "Quarry: lists the wallet's addresses on this network, in order of creation.",
+    params: &[
+        optional("include_change", Kind::Boolean, "Include change addresses")
+            .with_default(DefaultValue::Boolean(false)),
+        optional("verbose", Kind::Boolean, "Return an object for each address")
+            .with_default(DefaultValue::Boolean(false)),
+    ],
+    description: "Quarry: lists the addresses of the wallet, which need not be loaded, on this \
+        network, in order of creation.",
     run: listaddresses,
 };
 
@@ -213,13 +219,18 @@ fn new_address(call: &Call<'_>, branch: Branch, label: &str) -> RpcResult<NewAdd
     Ok(NewAddress(call.context.address(hash)))
 }
 
-fn listaddresses(call: &Call<'_>) -> RpcResult<ListAddresses> {
+fn listaddresses(call: &Call<'_>) -> RpcResult<ListAddressesResult> {
     let with_change = call.args.boolean_or_default("include_change")?;
-    let coin_type = call.context.spec().coin_type;
-    let wallet = call.wallet()?;
-    let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
+    let spec = call.context.spec();
+    let read = |wallet: &LoadedWallet| wallet.with_keys(|keys| keys.addresses(spec.coin_type));
+    let addresses = call.context.wallet.with_any(call.wallet, read)??;
     let listed = addresses.iter().filter(|address| with_change || !address.is_change());
-    Ok(ListAddresses(listed.map(|address| call.context.address(address.hash)).collect()))
+    if call.args.boolean_or_default("verbose")? {
+        let entries = listed.map(|address| AddressEntry::new(address, spec.address_version));
+        return Ok(ListAddressesResult::Verbose(entries.collect()));
+    }
+    let plain = listed.map(|address| call.context.address(address.hash));
+    Ok(ListAddressesResult::Plain(ListAddresses(plain.collect())))
 }
 
 fn getaddressinfo(call: &Call<'_>) -> RpcResult<GetAddressInfo> {

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use quarry_core::keys::Address;
+use quarry_wallet::OwnedAddress;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::results::fields::nullable;
 use crate::results::{DecimalAmount, OrderedMap};
 
 /// The balance of an address.
@@ -33,6 +36,43 @@ pub struct NewAddress(pub String);
 /// The addresses. Imported ones follow those of the recovery phrase.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ListAddresses(pub Vec<String>);
+
+/// The wallet's addresses.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub(crate) enum ListAddressesResult {
+    /// If `verbose` is false: the addresses. Imported ones follow those of the recovery phrase.
+    Plain(ListAddresses),
+    /// If `verbose` is true: the same addresses, with their details.
+    Verbose(Vec<AddressEntry>),
+}
+
+/// An address of the wallet.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct AddressEntry {
+    /// The address.
+    pub address: String,
+    /// The key's BIP44 path, or null for an imported address.
+    #[serde(deserialize_with = "nullable")]
+    pub path: Option<String>,
+    /// Whether it is a change address.
+    pub change: bool,
+    /// When the wallet revealed the address, or the timestamp of its imported descriptor, in Unix
+    /// time.
+    pub created: u64,
+}
+
+impl AddressEntry {
+    /// Describes `owned` on a network whose addresses have the version byte `version`.
+    pub fn new(owned: &OwnedAddress, version: u8) -> Self {
+        Self {
+            address: Address::new(owned.hash, version).to_string(),
+            path: owned.path(),
+            change: owned.is_change(),
+            created: owned.created,
+        }
+    }
+}
 
 /// What the wallet knows about an address.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -10,11 +10,11 @@ mod payments;
 mod sending;
 mod unspent;
 
+pub use addresses::{AddressEntry, GetAddressBalance, GetAddressInfo, ListAddresses, NewAddress};
 pub(crate) use addresses::{
     AddressPurpose, GetAddressesByLabel, GroupedAddress, LabelledAddress, ListAddressGroupings,
-    ListLabels,
+    ListAddressesResult, ListLabels,
 };
-pub use addresses::{GetAddressBalance, GetAddressInfo, ListAddresses, NewAddress};
 pub use admin::{CreateWallet, ListWallets, LoadWallet};
 pub(crate) use admin::{
     GetWalletInfo, ListWalletDir, RestoreWallet, UnloadWallet, WalletDirEntry, WalletFlag,
