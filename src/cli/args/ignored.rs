@@ -1,5 +1,5 @@
-//! Rejects flags that would be ignored, because they belong to a command whose subcommand runs
-//! instead.
+//! Rejects flags that belong to a command whose subcommand runs instead, if ignoring them could change
+//! the result.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
@@ -10,7 +10,6 @@ pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<St
     while let Some((name, sub_matches)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
     {
-        let parent = command.get_name();
         for arg in command.get_arguments() {
             let id = arg.get_id().as_str();
             let flag = arg.get_long().unwrap_or(id);
@@ -18,30 +17,41 @@ pub(super) fn find(mut command: &Command, mut matches: &ArgMatches) -> Option<St
             if !is_given || arg.is_global_set() || is_read_by(name, flag) {
                 continue;
             }
-            let remedy = if subcommand.get_arguments().any(|arg| arg.get_long() == Some(flag)) {
-                format!("write it after the word '{name}'")
-            } else if name == "run" {
-                "change a scenario with --set KEY=VALUE".to_owned()
-            } else {
-                format!("it applies only to `{parent}` without a command")
-            };
-            return Some(format!("--{flag} has no effect before '{name}'; {remedy}"));
+            let cause = format!("--{flag} has no effect before '{name}'");
+            if has_flag(subcommand, flag) {
+                return Some(format!("{cause}; write it after the word '{name}'"));
+            }
+            if !can_be_ignored(name, flag) {
+                return Some(cause);
+            }
         }
         // `network run` uses the global `--chain` only to describe nodes that it attaches to.
         if name == "run"
             && sub_matches.value_source("chain") == Some(ValueSource::CommandLine)
             && !sub_matches.contains_id("attach")
         {
-            return Some(
-                "--chain has no effect, because a scenario has its own chain; change that \
-                with --set KEY=VALUE"
-                    .to_owned(),
-            );
+            return Some("--chain has no effect, because a scenario has its own chain".to_owned());
         }
         command = subcommand;
         matches = sub_matches;
     }
     None
+}
+
+fn has_flag(command: &Command, flag: &str) -> bool {
+    command.get_arguments().any(|arg| arg.get_long() == Some(flag))
+}
+
+/// Whether a subcommand of `network` has the same result without this flag, which starts a lab. A
+/// script can then pass the same flags to start a lab, to look at it and to stop it.
+fn can_be_ignored(subcommand: &str, flag: &str) -> bool {
+    match flag {
+        // These do not shape the network.
+        "detach" | "open" | "dashboard-listen" | "allow-host" => true,
+        // The user expects data to be deleted.
+        "fresh" => false,
+        _ => matches!(subcommand, "status" | "save" | "scenarios" | "down"),
+    }
 }
 
 /// Whether a subcommand handles this flag of its parent itself, by using it or by rejecting it.
@@ -78,7 +88,9 @@ mod tests {
                 let matches = lenient.try_get_matches_from_mut(words).unwrap();
                 let is_rejected =
                     find(&lenient, &matches).is_some_and(|text| text.starts_with(&flag));
-                assert_ne!(is_rejected, is_read_by(name, &flag[2..]), "{flag} {name}");
+                let long = &flag[2..];
+                let is_harmless = can_be_ignored(name, long) && !has_flag(subcommand, long);
+                assert_ne!(is_rejected, is_read_by(name, long) || is_harmless, "{flag} {name}");
                 pairs += 1;
             }
             pairs += check(subcommand);
@@ -87,8 +99,21 @@ mod tests {
     }
 
     #[test]
-    fn every_flag_before_a_subcommand_is_read_or_rejected() {
+    fn every_flag_before_a_subcommand_is_read_harmless_or_rejected() {
         assert!(check(&Args::command()) > 400);
+    }
+
+    #[test]
+    fn flag_before_a_subcommand_is_rejected_only_if_it_could_change_the_result() {
+        let read = |words: &str| {
+            Args::read(["quarry", "network"].into_iter().chain(words.split(' ')).map(Into::into))
+        };
+        for words in ["--nodes 5 --detach status", "--nodes 5 down", "--open cut"] {
+            read(words).unwrap();
+        }
+        for words in ["--nodes 5 add", "--fresh down", "--detach attach", "--latency 1s link 1 2"] {
+            read(words).unwrap_err();
+        }
     }
 
     #[test]
