@@ -52,6 +52,9 @@ impl Backend {
     /// Connects to the running node or, if there is none, opens the database. While another process
     /// holds the database lock, both are retried for up to `LOCK_TIMEOUT`.
     pub(crate) fn find(context: &Context, if_missing: IfMissing) -> CliResult<Self> {
+        if let Some(node) = &context.remote {
+            return Ok(Self::Online(node.client.clone()));
+        }
         let network = context.network();
         let start = Instant::now();
         loop {

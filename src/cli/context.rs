@@ -2,6 +2,9 @@
 //!
 //! An ephemeral node (`up --ephemeral`) has a temporary data directory. While that directory
 //! exists, commands for the node's network use it in place of the one that the user has selected.
+//!
+//! A command for a remote node (`--connect`) has no data directory, and gets the chain spec from
+//! that node.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -20,12 +23,17 @@ use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt, OptionalWrit
 use super::args::{GlobalArgs, UpArgs, check_utf8};
 use super::error::{CliError, CliResult, Context as _};
 use super::occupant;
+use super::remote::RemoteNode;
 use super::term::output::{LogWriter, Output};
 use super::term::passphrase::PassphraseSource;
 use super::term::stream::STDERR;
 
 /// Default log level of commands that do not run a node.
 const DEFAULT_LOG_LEVEL: &str = "warn";
+
+/// Stands in for the data directory of a remote node. No file can exist below this path, so the
+/// command cannot read or create a local wallet by mistake.
+const NO_DATADIR: &str = "/dev/null";
 
 /// The resolved global options of a command.
 #[derive(Debug)]
@@ -35,6 +43,8 @@ pub(crate) struct Context {
     pub(crate) datadir: DataDir,
     /// The data directory that the user selected.
     pub(crate) selected: DataDir,
+    /// The node of `--connect`. Both data directories are then `NO_DATADIR`.
+    pub(crate) remote: Option<RemoteNode>,
     /// Settings merged from flags, environment and configuration file, in decreasing priority.
     pub(crate) settings: NodeSettings,
     /// The chain spec of the selected network.
@@ -70,6 +80,35 @@ impl Context {
         let spec = load_spec(&selected, settings.chain.as_deref())?;
         let datadir =
             if is_ephemeral { selected.ephemeral(&spec) } else { selected.in_use_for(&spec) };
+        Self::with_spec(global, selected, datadir, settings, spec)
+    }
+
+    /// Creates the context of a command for a remote node. It reads no configuration file. Fails if
+    /// `--chain` names another network than the node's.
+    pub(crate) fn of_remote(global: &GlobalArgs, node: RemoteNode) -> CliResult<Self> {
+        let datadir = DataDir::new(NO_DATADIR);
+        let spec = node.spec()?;
+        if let Some(chain) = &global.chain
+            && load_spec(&datadir, Some(chain))? != spec
+        {
+            return Err(CliError::Failure(format!(
+                "the node at {} is on network '{}', which is not the one that --chain or \
+                 QUARRY_CHAIN selects, '{chain}'",
+                node.login.host, spec.name
+            )));
+        }
+        let settings = merge_settings(global, NodeSettings::default(), NodeSettings::default());
+        let context = Self::with_spec(global, datadir.clone(), datadir, settings, spec)?;
+        Ok(Self { remote: Some(node), ..context })
+    }
+
+    fn with_spec(
+        global: &GlobalArgs,
+        selected: DataDir,
+        datadir: DataDir,
+        settings: NodeSettings,
+        spec: ChainSpec,
+    ) -> CliResult<Self> {
         let wallet = global
             .wallet
             .as_deref()
@@ -82,6 +121,7 @@ impl Context {
             wallet_file,
             datadir,
             selected,
+            remote: None,
             settings,
             spec,
             selection_flags: selection_flags(global),
@@ -195,9 +235,12 @@ impl Context {
     }
 
     /// Formats a `quarry` command line to suggest to the user, with the flags that select the
-    /// current data directory and network.
+    /// current data directory and network, or the remote node.
     pub(crate) fn command(&self, words: &str) -> String {
-        quarry_command(&self.selected, &self.selection_flags, words)
+        match &self.remote {
+            Some(node) => node.login.command(words),
+            None => quarry_command(&self.selected, &self.selection_flags, words),
+        }
     }
 
     /// Like [`Self::command`], but also selects the current wallet.
@@ -234,6 +277,17 @@ impl Context {
     pub(crate) const fn address_of(&self, hash: PubkeyHash) -> Address {
         Address::new(hash, self.spec.address_version)
     }
+}
+
+/// Returns the name of the remote node's wallet that `--wallet` selects, if it is given.
+pub(crate) fn remote_wallet(global: &GlobalArgs) -> CliResult<Option<&str>> {
+    let Some(typed) = &global.wallet else {
+        return Ok(None);
+    };
+    let datadir = Path::new(NO_DATADIR);
+    let name = resolve_wallet_name(datadir, typed);
+    wallet_file(datadir, name).or_bad("--wallet")?;
+    Ok(Some(name))
 }
 
 /// Loads the chain spec that `chain`, the value of `--chain`, selects in `datadir`.

@@ -6,6 +6,7 @@
 //! | `commands` | command implementations |
 //! | `term` | output, progress bars, status line, keyboard and passphrase prompts |
 //! | `context` | data directory, settings and chain spec of a command |
+//! | `remote` | the node of `--connect`, which takes the place of the data directory |
 //! | `foreground`, `detach` | runtime, signals and log of `up` and `network`; their `--detach` |
 //! | `bounded_log` | the size limit of a detached node's log |
 //! | `published` | URLs of a container whose port is published under another number |
@@ -37,6 +38,7 @@ mod mining_address;
 mod occupant;
 mod ownership;
 mod published;
+mod remote;
 mod term;
 mod wallet_access;
 mod wallet_client;

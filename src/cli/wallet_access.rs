@@ -28,9 +28,9 @@ pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
 }
 
 /// Fails as `open` does if the wallet does not exist. An existing wallet is not opened, because
-/// that takes long if it is large.
+/// that takes long if it is large. A remote node reports a missing wallet at the first call.
 pub(crate) fn check_exists(context: &Context) -> CliResult {
-    if context.wallet_file.exists() {
+    if context.remote.is_some() || context.wallet_file.exists() {
         return Ok(());
     }
     open(context).map(drop)
@@ -88,6 +88,18 @@ pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
              '{only}', so RPC clients must specify a wallet; to undo that, run `{}`, and select \
              '{only}' with --wallet or QUARRY_WALLET",
             context.command("rpc unloadwallet ''")
+        ));
+    }
+}
+
+/// Removes the phrases of encrypted wallets from the snapshots of old releases. A failure does not
+/// stop the command, and the next command tries again.
+pub(crate) fn remove_phrases_from_snapshots(context: &Context) {
+    if ownership::check(&context.selected).is_ok()
+        && let Err(error) = quarry_wallet::remove_phrases_from_snapshots(context.selected.path())
+    {
+        context.out.note(format_args!(
+            "warning: cannot remove an encrypted wallet's recovery phrase from a snapshot: {error}"
         ));
     }
 }
@@ -217,10 +229,17 @@ pub(crate) fn check_owned(
     address: Option<Address>,
 ) -> CliResult {
     match address {
-        Some(address) if !wallet.owns(&address.pubkey_hash()) => Err(CliError::Failure(format!(
-            "{flag}: '{address}' is not an address of this wallet; list its addresses with `{}`",
-            context.wallet_command("list-addresses")
-        ))),
+        Some(address) if !wallet.owns(&address.pubkey_hash()) => {
+            Err(not_owned(context, flag, address))
+        }
         _ => Ok(()),
     }
+}
+
+/// The error for `address`, the value of `flag`, which does not belong to the wallet.
+pub(crate) fn not_owned(context: &Context, flag: &str, address: Address) -> CliError {
+    CliError::Failure(format!(
+        "{flag}: '{address}' is not an address of this wallet; list its addresses with `{}`",
+        context.wallet_command("list-addresses")
+    ))
 }

@@ -1,5 +1,5 @@
-//! Calls the RPC methods of the selected wallet: in the running node or, if there is none, in this
-//! process. The wallet commands therefore take the same path with and without a node.
+//! Calls the RPC methods of the selected wallet: in the local or remote node or, if there is none,
+//! in this process. The wallet commands therefore take the same path with and without a node.
 
 use std::path::Path;
 use std::time::Duration;
@@ -114,31 +114,50 @@ impl<'a> WalletClient<'a> {
                 .is_ok_and(|ConnectionCount(count)| count > 0)
     }
 
-    /// Returns whether no peer is connected, although this data directory's node has known peers
-    /// before. Other nodes may then have blocks that this one lacks.
+    /// Returns whether no peer is connected, although the node has known peers before. Other
+    /// nodes may then have blocks that this one lacks.
     pub(crate) fn is_cut_off(&self) -> bool {
+        if self.context.remote.is_some() {
+            return self.call(&requests::getnodeinfo()).is_ok_and(|info| info.cutoff);
+        }
         !self.has_peer() && has_had_peers(self.context.network().path())
     }
 
     /// Loads the wallet with `loadwallet`. Only the methods that change the wallet need this.
     pub(crate) fn load(&self) -> CliResult {
+        self.try_load().map_err(|error| match self.context.remote {
+            Some(_) => self.failure(error),
+            None => CliError::failure(error),
+        })
+    }
+
+    /// Like [`Self::load`], for a caller that handles some errors itself.
+    pub(crate) fn try_load(&self) -> Result<(), ClientError> {
         let context = self.context;
         if let Service::Node(client) = &self.service {
             note_if_default_joins(context, client);
         }
         let name = context.named_wallet().unwrap_or_default();
         match self.call(&requests::loadwallet(name)) {
-            // `loadwallet` also succeeds for a default wallet that was already loaded.
-            Ok(_) if name.is_empty() || !self.has_node() => {}
-            Ok(_) => context.out.note(format_args!(
+            Ok(_) => self.note_loaded(),
+            Err(error) if error.code() == Some(code::WALLET_ALREADY_LOADED) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Says that the node has loaded a named wallet. It loads the default one by itself.
+    pub(crate) fn note_loaded(&self) {
+        let context = self.context;
+        if let Some(name) = context.named_wallet()
+            && self.has_node()
+        {
+            context.out.note(format_args!(
                 "note: the node has loaded the wallet '{name}'; while several wallets are loaded, \
                  RPC clients must specify one; to unload it, run `{}`",
                 context.command(&format!("rpc unloadwallet {}", shell_word(Path::new(name))))
-            )),
-            Err(error) if error.code() == Some(code::WALLET_ALREADY_LOADED) => {}
-            Err(error) => return Err(error).or_fail(),
+            ));
         }
-        Ok(())
     }
 
     /// Calls a method that sends a transaction, and unlocks the wallet for that call if necessary.
@@ -146,7 +165,7 @@ impl<'a> WalletClient<'a> {
     ///
     /// The inner error is that of the call itself, for the caller to interpret. The outer one is
     /// any other failure: of the unlock, by a signal, or a missing response, after which the
-    /// transaction may have been sent.
+    /// transaction may have been sent. The call is then never repeated.
     pub(crate) fn send<T: DeserializeOwned>(
         &mut self,
         interrupts: &Interrupts,
@@ -182,8 +201,8 @@ impl<'a> WalletClient<'a> {
         match response {
             Err(error @ (ClientError::InvalidResponse { .. } | ClientError::Timeout(_))) => {
                 Err(CliError::Failure(format!(
-                    "the node did not respond, but it may have sent the transaction; check `{}` \
-                     before you try again ({error})",
+                    "the outcome is unknown: the node did not respond, but it may have sent the \
+                     transaction; check `{}` before you try again ({error})",
                     self.context.wallet_command("wallet history")
                 )))
             }
@@ -279,6 +298,16 @@ fn offline_payout(
 /// Converts the error of a wallet's call.
 pub(crate) fn failure(context: &Context, error: ClientError) -> CliError {
     match error.code() {
+        Some(code::WALLET_NOT_FOUND) if context.remote.is_some() => {
+            let wallet = match context.named_wallet() {
+                Some(name) => format!("wallet '{name}'"),
+                None => "default wallet".to_owned(),
+            };
+            CliError::Failure(format!(
+                "the node has no {wallet}, or has just unloaded it; to create it, run `{}`",
+                context.wallet_command("create-wallet")
+            ))
+        }
         Some(code::METHOD_NOT_FOUND) => CliError::Failure(format!(
             "the running node is of an older release than this command; stop it with `{}`, and \
              start it again",

@@ -20,17 +20,17 @@ fn read(datadir: &DataDir, name: &str) -> String {
 }
 
 /// Starts a command in the data directory, and appends its output to the files `out` and `err`.
-fn start(datadir: &DataDir, line: &str) -> Node {
+pub(crate) fn start(datadir: &DataDir, line: &str) -> Node {
     let setup = r#"cd "$QUARRY_DATADIR"; PATH="$(dirname "$quarry"):$PATH""#;
     datadir.spawn_shell(&format!("{setup}; exec {line} >>out 2>>err"))
 }
 
-fn wait_for(datadir: &DataDir, file: &str, text: &str) {
+pub(crate) fn wait_for(datadir: &DataDir, file: &str, text: &str) {
     wait_until(&format!("{file} has '{text}'"), || read(datadir, file).contains(text));
 }
 
 /// A data directory on `regtest` that has the manual's shop as `shop.py`.
-fn with_shop() -> DataDir {
+pub(crate) fn with_shop() -> DataDir {
     let mut datadir = DataDir::new();
     datadir.set("QUARRY_CHAIN", "regtest");
     let manual = include_str!("../../docs/wallet.md");

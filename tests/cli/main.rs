@@ -34,6 +34,8 @@ mod process;
 mod pychain;
 mod recovery;
 #[cfg(target_os = "linux")]
+mod remote;
+#[cfg(target_os = "linux")]
 mod replica;
 mod restore;
 mod running;

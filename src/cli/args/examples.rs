@@ -53,6 +53,7 @@ pub(super) const MINE: &str = "Examples:
   quarry mine 1 --address ADDRESS";
 
 pub(super) const FAUCET: &str = "Examples:
+  quarry faucet ADDRESS 5
   quarry faucet --chain regtest ADDRESS 2.5
   quarry faucet --url http://192.0.2.7:7659 ADDRESS";
 
@@ -78,7 +79,8 @@ pub(super) const RPC_AUTH: &str = "Example:
 
 pub(super) const STATUS: &str = "Examples:
   quarry status
-  quarry status --json";
+  quarry status --json
+  quarry status --connect 127.0.0.1:9000 --user alice";
 
 pub(super) const PEERS: &str = "Examples:
   quarry peers

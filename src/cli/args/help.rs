@@ -6,7 +6,7 @@
 use clap::Command;
 use itertools::Itertools;
 
-/// Help headings and their commands. Every command must be in exactly one group.
+/// Help headings and their commands. Every visible command must be in exactly one group.
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Getting started",
@@ -14,18 +14,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     (
         "Node",
-        &[
-            "down",
-            "logs",
-            "peers",
-            "rpc",
-            "rpc-auth",
-            "network-key",
-            "health",
-            "doctor",
-            "entrance",
-            "replica",
-        ],
+        &["down", "logs", "peers", "rpc", "rpc-auth", "network-key", "health", "doctor", "replica"],
     ),
     (
         "Chain",
@@ -58,12 +47,16 @@ const TEMPLATE: &str = "{about-with-newline}
 pub(super) fn grouped(command: Command) -> Command {
     let list = command.clone().help_template("{subcommands}").render_help().ansi().to_string();
     let entries = entries(&list);
-    let names: Vec<&str> = command.get_subcommands().map(Command::get_name).collect();
+    let names: Vec<&str> = visible(&command).map(Command::get_name).collect();
     let entry_of = |member: &&str| entries.get(names.iter().position(|name| name == member)?);
     let groups = GROUPS.map(|(heading, members)| {
         format!("{heading}:\n{}", members.iter().filter_map(entry_of).join("\n"))
     });
     command.before_help(groups.join("\n\n")).help_template(TEMPLATE)
+}
+
+fn visible(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set())
 }
 
 /// Splits clap's rendered list into entries. Continuation lines are indented more than the first
@@ -124,14 +117,15 @@ mod tests {
             let help = command.render_help().to_string();
             let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
             let shown = words(&help);
-            for listed in Args::command().get_subcommands() {
+            for listed in visible(&Args::command()) {
                 let about =
                     listed.get_about().expect("every command has a description").to_string();
                 let entry = words(&format!("{} {about}", listed.get_name()));
                 assert_eq!(shown.matches(&entry).count(), 1, "{entry}\n{help}");
             }
             let grouped: usize = GROUPS.iter().map(|(_, members)| members.len()).sum();
-            assert_eq!(grouped, Args::command().get_subcommands().count());
+            assert_eq!(grouped, visible(&Args::command()).count());
+            assert!(!help.contains("entrance"), "{help}");
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod blanks;
 pub(crate) mod class;
+mod connect;
 mod examples;
 mod help;
 mod ignored;
@@ -36,6 +37,9 @@ use quarry_miner::ThreadCount;
 use quarry_network::Invitation;
 use quarry_node::{LogFormat, NodeSettings};
 
+pub(crate) use self::connect::{
+    CONNECT_VARIABLE, ConnectArgs, PASSWORD_FILE_VARIABLE, USER_VARIABLE, connect_args, variable,
+};
 pub(crate) use self::lab_node::LabNodeArgs;
 pub(crate) use self::network::{NetworkArgs, NetworkCommand};
 pub(crate) use self::normalise::{check_utf8, print_error};
@@ -83,7 +87,7 @@ impl Args {
             command = short_help::apply(command);
         }
 
-        let mut matches = command.try_get_matches_from_mut(&arguments).map_err(|error| {
+        let matches = command.try_get_matches_from_mut(&arguments).map_err(|error| {
             let help = suggestions::help_if_no_command(&error, &arguments, &mut command);
             help.unwrap_or_else(|| suggestions::improve(error, &command))
         })?;
@@ -94,12 +98,14 @@ impl Args {
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text + "\n"));
         }
 
-        // The parsed arguments no longer show whether a value came from a flag or a variable.
-        let has_wallet_flag = matches.value_source("wallet") == Some(ValueSource::CommandLine);
+        // Only `matches` shows whether a value came from a flag or a variable.
         let mut args =
-            Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+            Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+        if let Some(text) = connect::find_conflict(&args.command, &matches) {
+            return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text + "\n"));
+        }
         if let Command::Mine(mine) = &mut args.command {
-            mine.has_wallet_flag = has_wallet_flag;
+            mine.has_wallet_flag = matches.value_source("wallet") == Some(ValueSource::CommandLine);
         }
         blanks::restore_exec_words(&mut args, &typed);
         Ok(args)
@@ -156,7 +162,7 @@ pub(crate) enum Command {
     CreateWallet(CreateWalletArgs),
     /// List the wallet's addresses
     #[command(alias = "l", after_help = examples::LIST_ADDRESSES)]
-    ListAddresses,
+    ListAddresses(ConnectArgs),
     /// Create a custom network and make it the data directory's default
     #[command(alias = "i", after_help = examples::INIT_BLOCKCHAIN)]
     InitBlockchain(InitArgs),
@@ -222,7 +228,7 @@ pub(crate) enum Command {
     /// Show node status (or the stored chain, if no node is running)
     // Without the alias, `st` would also be a prefix of `stop`.
     #[command(alias = "st", after_help = examples::STATUS)]
-    Status,
+    Status(ConnectArgs),
     /// List, add, disconnect or ban peers of the running node
     #[command(after_help = examples::PEERS)]
     Peers(PeersArgs),
@@ -280,7 +286,7 @@ pub(crate) enum Command {
         directory: PathBuf,
     },
     /// Forward P2P, RPC and the explorer to one replica of a Compose network
-    #[command(after_help = examples::ENTRANCE)]
+    #[command(hide = true, after_help = examples::ENTRANCE)]
     Entrance {
         /// File with the replica's host name, which the replica locks while it runs
         #[arg(value_name = "FILE")]
@@ -328,6 +334,8 @@ pub(crate) struct CreateWalletArgs {
     /// Also print the wallet's recovery phrase
     #[arg(long)]
     pub(crate) show_phrase: bool,
+    #[command(flatten)]
+    pub(crate) remote: ConnectArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -376,6 +384,8 @@ pub(crate) struct BalanceArgs {
     /// Any address on this network [default: all wallet addresses]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) address: Option<String>,
+    #[command(flatten)]
+    pub(crate) remote: ConnectArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -399,7 +409,8 @@ pub(crate) struct FaucetArgs {
     /// Amount in coins
     #[arg(default_value = "1", value_parser = amount, allow_negative_numbers = true)]
     pub(crate) amount: Amount,
-    /// URL of the explorer that has the faucet [default: that of the running node]
+    /// URL of the explorer that has the faucet [default: that of the running node, or of the node
+    /// that invited it]
     #[arg(long, env = "QUARRY_FAUCET_URL", value_name = "URL")]
     pub(crate) url: Option<String>,
 }
@@ -548,6 +559,8 @@ pub(crate) struct HistoryArgs {
     /// Continue after the JSON line that had this cursor, or from `now`
     #[arg(long, requires = "follow")]
     pub(crate) cursor: Option<String>,
+    #[command(flatten)]
+    pub(crate) remote: ConnectArgs,
 }
 
 /// Arguments of `peers`. Without a subcommand, it lists the connected peers.
@@ -603,16 +616,8 @@ pub(crate) enum PeersCommand {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RpcArgs {
-    /// Call a remote node as one of its --rpc-auth users (unencrypted HTTP; use an SSH tunnel on
-    /// untrusted networks)
-    #[arg(long, value_name = "HOST:PORT", requires = "user")]
-    pub(crate) connect: Option<String>,
-    /// RPC user name; the password comes from --password-file, QUARRY_RPC_PASSWORD or a prompt
-    #[arg(long, value_name = "NAME", requires = "connect")]
-    pub(crate) user: Option<String>,
-    /// Read the RPC password from the first line of this file
-    #[arg(long, value_name = "FILE", requires = "connect")]
-    pub(crate) password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) remote: ConnectArgs,
     /// Read more parameters from standard input, one per line, to keep secrets out of the process
     /// list
     #[arg(long)]

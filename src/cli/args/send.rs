@@ -6,6 +6,7 @@ use quarry_core::primitives::Amount;
 use quarry_core::util::input;
 use quarry_wallet::FeeRate;
 
+use super::connect::ConnectArgs;
 use super::value_parsers::one_or_more;
 
 /// Converts a parsed fee rate to sat/kvB. A fractional rate in sat/vB is read by the parser for
@@ -34,6 +35,8 @@ pub(crate) struct SendArgs {
     /// Pay only once for this ID, such as an order number; a repeat prints the first receipt
     #[arg(long, value_name = "ID", value_parser = quarry_node::check_payment_id)]
     pub(crate) id: Option<String>,
+    #[command(flatten)]
+    pub(crate) remote: ConnectArgs,
 }
 
 #[derive(Debug, clap::Args)]

@@ -6,8 +6,8 @@
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
 use quarry_core::primitives::Amount;
-use quarry_rpc::requests;
 use quarry_rpc::results::GetWalletBalance;
+use quarry_rpc::{code, requests};
 use quarry_wallet::{Wallet, coinbase_confirmations};
 use serde_json::json;
 
@@ -26,9 +26,12 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
     if address.is_none() {
         wallet_access::check_exists(context)?;
     }
-    // The wallet has no totals for an address that it does not track, so the chain is queried.
-    let foreign_address = address.filter(|address| !is_watched(context, address));
     let wallet = WalletClient::connect(context)?;
+    // The wallet has no totals for an address that it does not track, so the chain is queried.
+    let foreign_address = match address {
+        Some(address) if !is_watched(context, &wallet, &address)? => Some(address),
+        Some(_) | None => None,
+    };
     // The sync state is read before the balance. In the other order, the block download could end
     // in between, and a partial balance would be reported as complete.
     let chain = wallet.chain()?;
@@ -89,9 +92,20 @@ pub(super) fn run(context: &Context, args: &BalanceArgs) -> CliResult {
 }
 
 /// Whether the selected wallet exists and tracks `address`.
-fn is_watched(context: &Context, address: &Address) -> bool {
-    Wallet::open(&context.wallet_file)
-        .is_ok_and(|wallet| wallet.watches(context.spec.coin_type, &address.pubkey_hash()))
+fn is_watched(context: &Context, wallet: &WalletClient<'_>, address: &Address) -> CliResult<bool> {
+    if context.remote.is_none() {
+        let keys = Wallet::open(&context.wallet_file);
+        return Ok(
+            keys.is_ok_and(|keys| keys.watches(context.spec.coin_type, &address.pubkey_hash()))
+        );
+    }
+    // `getaddressinfo` would need the wallet to be loaded, which affects other RPC clients.
+    let address = address.to_string();
+    match wallet.call(&requests::listaddresses_verbose()) {
+        Ok(entries) => Ok(entries.iter().any(|entry| entry.address == address)),
+        Err(error) if error.code() == Some(code::WALLET_NOT_FOUND) => Ok(false),
+        Err(error) => Err(wallet.failure(error)),
+    }
 }
 
 /// Names the holder of a balance in a message: the quoted address, or "the wallet" for `None`.

@@ -18,6 +18,7 @@ use crate::cli::args::HistoryArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::occupant::{other_network_hint, runs_node};
+use crate::cli::remote::is_outage;
 use crate::cli::term::stream::STDOUT;
 use crate::cli::wallet_access;
 use crate::cli::wallet_client::{WalletClient, failure};
@@ -35,7 +36,7 @@ const MAX_FAILURE_TIME: Duration = Duration::from_secs(60);
 enum Obstacle {
     /// The node is still downloading blocks.
     Download,
-    /// No node is running. The command waits for one without a time limit.
+    /// No node is running, or a remote one is out of reach. The command waits for one without a time limit.
     Stopped,
     /// The node runs, but each call since this time has failed.
     Failing(Instant),
@@ -75,7 +76,7 @@ pub(super) fn run(context: &Context, args: &HistoryArgs) -> CliResult {
     let mut connection = None;
     let mut obstacle = None;
     while STDOUT.has_reader() {
-        match poll(context, connection.take(), args, &cursor) {
+        match poll(context, connection.take(), args, &cursor)? {
             Ok((wallet, changes)) => {
                 if changes.syncing && obstacle != Some(Obstacle::Download) {
                     out.warn("waiting for the node's download of blocks");
@@ -104,8 +105,11 @@ fn check_failure(
     error: ClientError,
     before: Option<Obstacle>,
 ) -> CliResult<Obstacle> {
-    // A node can run and yet be out of reach, as in another container.
-    let is_running = !error.is_offline() || runs_node(&context.network());
+    let is_running = match context.remote {
+        Some(_) => !is_outage(&error),
+        // A node can run and yet be out of reach, as in another container.
+        None => !error.is_offline() || runs_node(&context.network()),
+    };
     if !is_running {
         check_same_network(context)?;
     }
@@ -123,8 +127,11 @@ fn check_failure(
 
 /// Fails if it is pointless to wait for the node to return, because the same command line now
 /// selects another network or other wallets. The wallets change when an ephemeral node
-/// (`up --ephemeral`) starts or stops.
+/// (`up --ephemeral`) starts or stops. [`find_node`] checks a remote node once it responds again.
 pub(super) fn check_same_network(context: &Context) -> CliResult {
+    if context.remote.is_some() {
+        return Ok(());
+    }
     let choice = context.settings.chain.as_deref();
     // `--chain` may name a database, whose spec never changes, so it is not read again. An
     // unreadable spec is ignored, because no node of another network can start with it.
@@ -152,21 +159,33 @@ pub(super) fn check_same_network(context: &Context) -> CliResult {
     Ok(())
 }
 
+/// Looks for the command's node, which may have restarted. The inner error means that the node is
+/// out of reach. The outer one means that it is pointless to wait.
+pub(super) fn find_node(context: &Context) -> CliResult<Result<Client, ClientError>> {
+    match &context.remote {
+        Some(node) => node.reconnect(),
+        None => Ok(Client::find(context.network().path())),
+    }
+}
+
 /// Waits for the changes after `cursor`. Connects to the node first if there is no `connection`,
-/// and returns the connection for the next poll.
+/// and returns the connection for the next poll. The errors are as for [`find_node`].
 fn poll<'a>(
     context: &'a Context,
     connection: Option<WalletClient<'a>>,
     args: &HistoryArgs,
     cursor: &str,
-) -> Result<(WalletClient<'a>, ListPaymentChanges), ClientError> {
+) -> CliResult<Result<(WalletClient<'a>, ListPaymentChanges), ClientError>> {
     let wallet = match connection {
         Some(wallet) => wallet,
-        None => WalletClient::of_node(context, Client::find(context.network().path())?),
+        None => match find_node(context)? {
+            Ok(client) => WalletClient::of_node(context, client),
+            Err(error) => return Ok(Err(error)),
+        },
     };
     let request = requests::listpaymentchanges(cursor, args.confirmations, POLL_TIMEOUT);
-    let changes = wallet.call(&request)?;
-    Ok((wallet, changes))
+    let response = wallet.call(&request);
+    Ok(response.map(|changes| (wallet, changes)))
 }
 
 /// Whether an error can mean that the node is restarting or busy.

@@ -37,18 +37,27 @@ mod verify;
 mod wallet;
 
 use crate::cli::args::{
-    Args, ChainCommand, Command, LabNodeArgs, NetworkArgs, NetworkCommand, NetworkKeyCommand,
-    UpArgs, WalletCommand,
+    Args, ChainCommand, Command, GlobalArgs, LabNodeArgs, NetworkArgs, NetworkCommand,
+    NetworkKeyCommand, UpArgs, WalletCommand, connect_args,
 };
 use crate::cli::context::Context;
 use crate::cli::detach::{self, Caller, Daemon};
-use crate::cli::error::CliResult;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::ownership;
+use crate::cli::remote::{IfUnreachable, Login, RemoteNode};
+use crate::cli::term::output::Output;
+use crate::cli::wallet_access;
 
 /// Runs a parsed command. With `--detach`, this function runs in two processes: the first only
 /// launches the second, which finds the first as its `Caller` and does the work.
 pub(super) fn run(args: Args) -> CliResult {
     let Args { mut global, command } = args;
+    if let Some(remote) = connect_args(&command)
+        && let Some(login) = Login::read(remote)?
+    {
+        return run_remote(&global, &command, login);
+    }
+
     // A typo in the settings file must not put a running node out of reach.
     global.skips_invalid_settings =
         matches!(command, Command::Stop | Command::Down | Command::Health | Command::Logs { .. });
@@ -79,6 +88,7 @@ pub(super) fn run(args: Args) -> CliResult {
     if always_writes(&command) {
         ownership::check(&context.selected)?;
     }
+    wallet_access::remove_phrases_from_snapshots(&context);
     if let Some(invitation) = &up_args.join {
         let spec = up::join(&context, invitation)?;
         context.switch_to(spec)?;
@@ -88,6 +98,23 @@ pub(super) fn run(args: Args) -> CliResult {
         Command::Network(args) => network::run(context, args, caller),
         other => run_unless_ephemeral_died(&context, other),
     })
+}
+
+/// Runs a command for the remote node of `--connect`, without a data directory.
+fn run_remote(global: &GlobalArgs, command: &Command, login: Login) -> CliResult {
+    let if_unreachable = match command {
+        Command::Rpc(args) => return rpc::run_remote(global, args, &login),
+        Command::CreateWallet(args) if args.show_phrase => {
+            return Err(CliError::usage(
+                "--show-phrase: a recovery phrase never leaves the node's machine; create the \
+                 wallet without this flag, and run `quarry wallet phrase` there",
+            ));
+        }
+        Command::Wallet(WalletCommand::History(args)) if args.follow => IfUnreachable::Wait,
+        _ => IfUnreachable::Fail,
+    };
+    let node = RemoteNode::connect(login, Output::new(global.json), if_unreachable)?;
+    with_advice(Context::of_remote(global, node)?, |context| dispatch(&context, command))
 }
 
 /// Runs `network node`: one node of the local network that `quarry network` supervises.
@@ -148,12 +175,11 @@ fn daemon_of(command: &Command) -> Option<Daemon> {
 }
 
 /// Runs a command, but fails if the network's ephemeral node (`up --ephemeral`) has died. A script
-/// would otherwise continue on the stored chain and wallets. Commands that clean up, show the log
-/// or call a remote node are exempt.
+/// would otherwise continue on the stored chain and wallets. Commands that clean up or show the
+/// log are exempt.
 fn run_unless_ephemeral_died(context: &Context, command: &Command) -> CliResult {
     match command {
         Command::Stop | Command::Down | Command::Logs { .. } => return dispatch(context, command),
-        Command::Rpc(args) if args.connect.is_some() => return dispatch(context, command),
         // A new node may be about to replace the dead one.
         Command::Rpc(args) if args.wait.is_some() => {}
         _ => context.check_ephemeral()?,
@@ -171,7 +197,7 @@ fn dispatch(context: &Context, command: &Command) -> CliResult {
         Command::CreateWallet(args) => wallet::create(context, args),
         Command::RestoreWallet(args) => wallet::restore(context, args),
         Command::Wallet(command) => wallet::run(context, command),
-        Command::ListAddresses => wallet::list(context),
+        Command::ListAddresses(_) => wallet::list(context),
         Command::PrintBlockchain(args) => print::run(context, args),
         Command::GetBalance(args) => balance::run(context, args),
         Command::Send(args) => send::run(context, args),
@@ -187,7 +213,7 @@ fn dispatch(context: &Context, command: &Command) -> CliResult {
         Command::Down => stop::down(context),
         Command::Logs { follow, tail } => logs::run(context, *follow, *tail),
         Command::Reset { yes, forget_ids } => reset::run(context, *yes, *forget_ids),
-        Command::Status => status::run(context),
+        Command::Status(_) => status::run(context),
         Command::Peers(args) => peers::run(context, args.command.as_ref()),
         Command::ImportBlocks(args) => import::run(context, args),
         Command::ExportBlocks(args) => export::run(context, args),

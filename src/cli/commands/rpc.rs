@@ -11,11 +11,12 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::stop;
-use crate::cli::args::RpcArgs;
+use crate::cli::args::{GlobalArgs, RpcArgs};
 use crate::cli::backend::running_node;
-use crate::cli::context::Context;
+use crate::cli::context::{Context, remote_wallet};
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::term::passphrase::rpc_password;
+use crate::cli::remote::{Login, is_outage};
+use crate::cli::term::output::Output;
 use crate::cli::term::progress;
 
 /// Maximum bytes read for `--stdin`, equal to the RPC server's request size limit.
@@ -24,93 +25,98 @@ const MAX_STDIN: u64 = 10 << 20;
 /// Interval between attempts to reach a node that is starting.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Calls the method and prints its result: strings unquoted, nothing for null, and anything else as
-/// JSON.
+/// Calls a method of the data directory's node, and prints its result.
 pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
+    let params = read_params(args)?;
+    let client = match args.wait {
+        None => running_node(context)?,
+        Some(timeout) => {
+            // The node may turn out to be an ephemeral one.
+            let find = || {
+                let datadir = context.selected.in_use_for(&context.spec);
+                Client::find(datadir.network(&context.spec).path())
+            };
+            wait_for_node(timeout, find, ClientError::is_offline)?
+        }
+    };
+
+    // For `stop`, the process that holds the database lock must be known before the call.
+    let holder = context.network().lock_holder_pid();
+    let pid = client.node().pid;
+    let result = call(client, context.wallet.as_deref(), &args.method, params)?;
+    if args.method == "stop" {
+        stop::wait_for_exit(context, pid, holder)?;
+    }
+    print(context.out, result)
+}
+
+/// Calls a method of a remote node, and prints its result. This needs no chain spec, so the node is
+/// not asked to identify itself.
+pub(super) fn run_remote(global: &GlobalArgs, args: &RpcArgs, login: &Login) -> CliResult {
+    let out = Output::new(global.json);
+    let params = read_params(args)?;
+    let wallet = remote_wallet(global)?;
+    let client = login.client(out)?;
+    if let Some(timeout) = args.wait {
+        let probe = || client.get_within(&requests::uptime(), timeout.max(POLL_INTERVAL));
+        wait_for_node(timeout, probe, is_outage)?;
+    }
+    print(out, call(client, wallet, &args.method, params)?)
+}
+
+/// Converts the parameters on the command line and on standard input to JSON.
+fn read_params(args: &RpcArgs) -> CliResult<Value> {
     let mut params = args.params.clone();
     if args.stdin {
         params.extend(lines_of(io::stdin().lock())?);
     }
     let convert = if args.named { named_params } else { positional_params };
-    let params = convert(&args.method, &params).map_err(|error| CliError::Usage(error.message))?;
+    convert(&args.method, &params).map_err(|error| CliError::Usage(error.message))
+}
 
-    let remote = remote_client(context, args)?;
-    let is_local = remote.is_none();
-    let client = match (remote, args.wait) {
-        (Some(client), None) => client,
-        (None, None) => running_node(context)?,
-        (remote, Some(timeout)) => progress::during("Waiting for the node", || {
-            wait_for_node(context, remote.as_ref(), timeout)
-        })?,
-    };
-    let client = match &context.wallet {
+fn call(client: Client, wallet: Option<&str>, method: &str, params: Value) -> CliResult<Value> {
+    let client = match wallet {
         Some(name) => client.for_wallet(name),
         None => client,
     };
+    let response =
+        progress::during("Waiting for the response", || client.call_by_name(method, params));
+    response.map_err(|error| match error {
+        ClientError::Rpc(error) => CliError::Node(format_like_bitcoin_cli(&error)),
+        other => CliError::failure(other),
+    })
+}
 
-    // For `stop`, the process that holds the database lock must be known before the call.
-    let holder = context.network().lock_holder_pid();
-    let result =
-        progress::during("Waiting for the response", || client.call_by_name(&args.method, params))
-            .map_err(|error| match error {
-                ClientError::Rpc(error) => CliError::Node(format_like_bitcoin_cli(&error)),
-                other => CliError::failure(other),
-            })?;
-    if args.method == "stop" && is_local {
-        stop::wait_for_exit(context, client.node().pid, holder)?;
-    }
+/// Prints strings unquoted, nothing for null, and anything else as JSON.
+fn print(out: Output, result: Value) -> CliResult {
     match result {
-        Value::Null if !context.out.is_json() => Ok(()),
-        Value::String(text) if !context.out.is_json() => context.out.line(text),
-        other => context.out.json(&other),
+        Value::Null if !out.is_json() => Ok(()),
+        Value::String(text) if !out.is_json() => out.line(text),
+        other => out.json(&other),
     }
 }
 
-/// Returns a client for the remote node given by `--connect`, if any.
-fn remote_client(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>> {
-    let (Some(host), Some(user)) = (&args.connect, &args.user) else {
-        return Ok(None);
-    };
-    let password = rpc_password(args.password_file.as_deref(), user)?;
-    let client = Client::remote(host, user, &password).or_bad("--connect")?;
-    if !client.is_loopback() {
-        context.out.note(format!(
-            "warning: the password and responses are exchanged with {host} unencrypted; on an \
-             untrusted network, use an `ssh -L` tunnel"
-        ));
-    }
-    Ok(Some(client))
-}
-
-/// Waits until the `remote` node, or else the local one, accepts calls.
-fn wait_for_node(
-    context: &Context,
-    remote: Option<&Client>,
+/// Repeats `connect` for up to `timeout`, while it fails because the node is down.
+fn wait_for_node<T>(
     timeout: Duration,
-) -> CliResult<Client> {
-    let connect = || match remote {
-        Some(client) => client
-            .get_within(&requests::uptime(), timeout.max(POLL_INTERVAL))
-            .map(|_| client.clone()),
-        // The node may turn out to be an ephemeral one.
-        None => {
-            let datadir = context.selected.in_use_for(&context.spec);
-            Client::find(datadir.network(&context.spec).path())
-        }
-    };
+    connect: impl Fn() -> Result<T, ClientError>,
+    is_down: fn(&ClientError) -> bool,
+) -> CliResult<T> {
     let start = Instant::now();
-    loop {
-        match connect() {
-            Err(error) if error.is_offline() || matches!(error, ClientError::Unreachable(_)) => {
-                if start.elapsed() >= timeout {
-                    let what = format!("reach the node within {}", format_duration(timeout));
-                    return Err(error).or_fail_to(what);
+    progress::during("Waiting for the node", || {
+        loop {
+            match connect() {
+                Err(error) if is_down(&error) => {
+                    if start.elapsed() >= timeout {
+                        let what = format!("reach the node within {}", format_duration(timeout));
+                        return Err(error).or_fail_to(what);
+                    }
+                    sleep(POLL_INTERVAL);
                 }
-                sleep(POLL_INTERVAL);
+                other => return other.or_fail(),
             }
-            other => return other.or_fail(),
         }
-    }
+    })
 }
 
 /// Reads all lines of `input`. Oversized input is rejected, because truncating it could silently

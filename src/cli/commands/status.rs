@@ -1,4 +1,5 @@
-//! The `status` command: shows the state of the running node or, without one, the stored chain tip.
+//! The `status` command: shows the state of the local or remote node or, without one, the stored
+//! chain tip.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use quarry_core::util::format;
 use quarry_miner::{AutoMining, GuestMining};
 use quarry_network::{Condition, SyncProgress};
 use quarry_node::{Endpoints, OfflineChain};
-use quarry_rpc::results::{GetMiningInfo, GetMiningStatus};
+use quarry_rpc::results::{FixedSettings, GetMiningInfo, GetMiningStatus};
 use quarry_rpc::{Client, requests};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
@@ -46,9 +47,12 @@ struct Status {
 /// The status of a running node: the `node` object of the `--json` output.
 #[derive(Serialize)]
 struct NodeStatus {
-    pid: u32,
+    /// `None` for a remote node.
+    pid: Option<u32>,
+    p2p: Option<SocketAddr>,
     rpc: SocketAddr,
     explorer: Option<SocketAddr>,
+    settings: Option<FixedSettings>,
     /// In seconds.
     uptime: u64,
     peers: usize,
@@ -91,7 +95,7 @@ fn in_coins<S: Serializer>(amount: &Option<Amount>, serializer: S) -> Result<S::
 pub(super) fn run(context: &Context) -> CliResult {
     let backend = Backend::find(context, IfMissing::Fail)?;
     let status = match &backend {
-        Backend::Online(client) => online_status(client)?,
+        Backend::Online(client) => online_status(context, client)?,
         Backend::Offline(chain) => offline_status(chain),
     };
     backend.close()?;
@@ -99,7 +103,7 @@ pub(super) fn run(context: &Context) -> CliResult {
         return context.out.json(&json!({
             "network": context.spec.name,
             "chain_id": context.spec.chain_id().to_string(),
-            "datadir": context.datadir.path(),
+            "datadir": context.remote.is_none().then(|| context.datadir.path()),
             "height": status.height,
             "tip": status.tip,
             "tip_time": status.tip_time,
@@ -141,7 +145,7 @@ fn block_header(client: &Client, hash: BlockHash) -> CliResult<BlockHeader> {
     BlockHeader::from_bytes(&bytes).or_fail_to("decode the getblockheader response")
 }
 
-fn online_status(client: &Client) -> CliResult<Status> {
+fn online_status(context: &Context, client: &Client) -> CliResult<Status> {
     let chain = client.get(&requests::getblockchaininfo()).or_fail()?;
     let height = chain.blocks;
     let tip = chain.bestblockhash;
@@ -158,9 +162,11 @@ fn online_status(client: &Client) -> CliResult<Status> {
     let node = client.node();
     Ok(Status {
         node: Some(NodeStatus {
-            pid: node.pid,
+            pid: context.remote.is_none().then_some(node.pid),
+            p2p: info.p2p,
             rpc: node.rpc,
-            explorer: node.explorer,
+            explorer: info.explorer,
+            settings: info.settings,
             uptime: client.get(&requests::uptime()).or_fail()?.0,
             peers: network.connections,
             why_no_peers: network.why_no_peers,
@@ -188,11 +194,15 @@ fn online_status(client: &Client) -> CliResult<Status> {
 
 fn format_text(context: &Context, status: &Status) -> String {
     let age = format::age(status.tip_time, unix_now());
-    let name = default_network::local_name(context, &context.spec);
-    let mut rows = vec![
-        ("Network", format!("{name} (chain id {})", context.spec.chain_id().short())),
-        ("Data dir", context.datadir.path().display().to_string()),
-    ];
+    let name = match context.remote {
+        Some(_) => context.spec.name.clone(),
+        None => default_network::local_name(context, &context.spec),
+    };
+    let mut rows =
+        vec![("Network", format!("{name} (chain id {})", context.spec.chain_id().short()))];
+    if context.remote.is_none() {
+        rows.push(("Data dir", context.datadir.path().display().to_string()));
+    }
     match &status.node {
         Some(node) => rows.extend(node_rows(context, node)),
         None => rows.push(("Node", "not running".to_owned())),
@@ -210,19 +220,84 @@ fn format_text(context: &Context, status: &Status) -> String {
     rows.iter().map(|(label, value)| format!("{label:<LABEL_WIDTH$} {value}")).join("\n")
 }
 
+/// Describes the addresses at which the node serves peers and clients.
+fn service_rows(context: &Context, node: &NodeStatus) -> Vec<Row> {
+    let settings = node.settings.as_ref();
+    let rpc = match &context.remote {
+        Some(remote) => remote.login.host.clone(),
+        None => format!("{} (cookie {})", node.rpc, context.network().cookie_file().display()),
+    };
+    let mut rows = vec![("RPC", rpc)];
+    if let Some(address) = node.p2p {
+        let has_mdns = settings.is_some_and(|settings| settings.mdns);
+        let mdns = if has_mdns { " (mDNS is on)" } else { "" };
+        rows.push(("P2P", format!("{}{mdns}", listen_address(context, address))));
+    }
+    if let Some(address) = settings.and_then(|settings| settings.stratum) {
+        rows.push(("Stratum", listen_address(context, address)));
+    }
+    if let Some(address) = node.explorer {
+        rows.extend(explorer_rows(context, address, settings));
+    }
+    rows
+}
+
+fn listen_address(context: &Context, address: SocketAddr) -> String {
+    match context.remote {
+        Some(_) => format!("{address} on the node's machine or container"),
+        None => address.to_string(),
+    }
+}
+
+/// Describes the explorer that listens at `address`, and its pages. A remote node gets no URLs,
+/// because only its RPC address is known to be reachable from here.
+fn explorer_rows(
+    context: &Context,
+    address: SocketAddr,
+    settings: Option<&FixedSettings>,
+) -> Vec<Row> {
+    let is_local = context.remote.is_none();
+    let page = |path: &str| {
+        if is_local {
+            published::url(&format!("http://{}/{path}", Endpoints::local(address)))
+        } else {
+            format!("/{path} of the explorer")
+        }
+    };
+    let explorer = if is_local { page("") } else { listen_address(context, address) };
+    let connect = published::connect_page().filter(|_| is_local);
+    let mut rows = vec![
+        ("Explorer", explorer),
+        ("Connect", connect.unwrap_or_else(|| page("connect"))),
+        ("Esplora API", page("api")),
+    ];
+    if let Some(source) = settings.and_then(faucet_source) {
+        rows.push(("Faucet", format!("{} ({source})", page("faucet"))));
+    }
+    rows
+}
+
+/// Says how much the faucet pays, and from which wallet. Returns `None` if there is no faucet.
+fn faucet_source(settings: &FixedSettings) -> Option<String> {
+    let cap = settings.faucet?.0;
+    Some(match settings.faucetwallet.as_deref() {
+        None => "from regtest's own key".to_owned(),
+        Some("") => format!("up to {cap} per request, from the default wallet"),
+        Some(name) => format!("up to {cap} per request, from the wallet '{name}'"),
+    })
+}
+
 fn node_rows(context: &Context, node: &NodeStatus) -> Vec<Row> {
     let uptime = format::duration(node.uptime);
-    let explorer = match node.explorer {
-        Some(address) => published::url(&format!("http://{}/", Endpoints::local(address))),
-        None => "-".to_owned(),
-    };
-    let mut rows = vec![
-        ("Node", format!("running for {uptime} (process {})", node.pid)),
-        ("RPC", node.rpc.to_string()),
-        ("Explorer", explorer),
-    ];
+    let process = node.pid.map(|pid| format!(" (process {pid})")).unwrap_or_default();
+    let mut rows = vec![("Node", format!("running for {uptime}{process}"))];
+    rows.extend(service_rows(context, node));
     if let Some(invitation) = &node.invitation {
-        let limit = if node.is_restricted { " (only for the node's allowed peers)" } else { "" };
+        let limit = match context.remote {
+            _ if node.is_restricted => " (only for the node's allowed peers)",
+            Some(_) => " (with the node's own address; the page Connect has the published one)",
+            None => published::invitation_limit(invitation),
+        };
         rows.push(("Invitation", format!("{invitation}{limit}")));
     }
     if node.network_key {
@@ -231,6 +306,7 @@ fn node_rows(context: &Context, node: &NodeStatus) -> Vec<Row> {
     rows.push(("Peers", peers(node)));
     rows.push(("Mining", mining(node)));
     if let Some(address) = &node.mining_address {
+        rows.push(("Threads", threads(node)));
         let balance = match node.mining_balance {
             Some(balance) => format!("balance {balance}"),
             None => {
@@ -254,6 +330,17 @@ fn peers(node: &NodeStatus) -> String {
     match &node.why_no_peers {
         Some(cause) if !is_in_conditions(cause) => format!("0 ({cause})"),
         _ => node.peers.to_string(),
+    }
+}
+
+/// Formats the number of mining threads, and their CPU share if it is limited.
+fn threads(node: &NodeStatus) -> String {
+    let threads = node.miner.threads;
+    match &node.settings {
+        Some(settings) if settings.cpushare < 1.0 => {
+            format!("{threads}, with a CPU share of {} each", settings.cpushare)
+        }
+        Some(_) | None => threads.to_string(),
     }
 }
 

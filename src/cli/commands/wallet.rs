@@ -2,6 +2,9 @@
 
 use std::io::{self, IsTerminal};
 
+use quarry_core::util::input;
+use quarry_rpc::results::{AddressEntry, NewAddress};
+use quarry_rpc::{code, requests};
 use quarry_wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
 
@@ -15,6 +18,9 @@ use crate::cli::wallet_client::WalletClient;
 
 /// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
+    if context.remote.is_some() {
+        return create_remote(context, args);
+    }
     context.note_if_ephemeral();
     let is_new = !context.wallet_file.exists();
     let mut wallet = if args.encrypt {
@@ -58,26 +64,76 @@ fn create_encrypted(context: &Context) -> CliResult<Wallet> {
     Wallet::create(file, Some(&passphrase)).or_fail()
 }
 
+/// Runs `create-wallet` in a remote node, which generates and keeps the keys.
+fn create_remote(context: &Context, args: &CreateWalletArgs) -> CliResult {
+    let wallet = WalletClient::connect(context)?;
+    match wallet.try_load() {
+        Ok(()) if args.encrypt => {
+            return Err(CliError::failure(
+                "the node already has this wallet; set its passphrase on the node's machine",
+            ));
+        }
+        Ok(()) => {}
+        Err(error) if error.code() == Some(code::WALLET_NOT_FOUND) => {
+            create_in_node(context, &wallet, args)?;
+        }
+        Err(error) => return Err(wallet.failure(error)),
+    }
+    let NewAddress(address) = wallet.query(&requests::getnewaddress())?;
+    context.out.show(|| json!({ "address": address }), || format!("New address: {address}"))
+}
+
+/// Makes a remote node create and load the wallet.
+fn create_in_node(
+    context: &Context,
+    wallet: &WalletClient<'_>,
+    args: &CreateWalletArgs,
+) -> CliResult {
+    let name = context.named_wallet().unwrap_or_default();
+    let passphrase = if args.encrypt {
+        Some(context.passphrase.new_passphrase()?)
+    } else {
+        context.passphrase.given()?
+    };
+    let request = match passphrase {
+        // The node would take it as a request for an unencrypted wallet.
+        Some(passphrase) if input::secret(&passphrase).is_empty() => {
+            return Err(CliError::failure("the passphrase is empty; no wallet was created"));
+        }
+        Some(passphrase) => requests::createwallet_encrypted(name, &passphrase),
+        None => requests::createwallet(name),
+    };
+    match wallet.call(&request) {
+        Ok(_) => {
+            wallet.note_loaded();
+            context.out.note(
+                "note: this is a new wallet; its recovery phrase stays on the node's machine, \
+                 where `wallet phrase` shows it",
+            );
+            Ok(())
+        }
+        // Another command has created the wallet meanwhile.
+        Err(error) if error.code().is_some() && !args.encrypt && wallet.try_load().is_ok() => {
+            Ok(())
+        }
+        Err(error) => Err(wallet.failure(error)),
+    }
+}
+
 /// Runs `list-addresses`.
 pub(super) fn list(context: &Context) -> CliResult {
-    let wallet = wallet_access::open(context)?;
-    let addresses = wallet.addresses(context.spec.coin_type);
+    let entries = if context.remote.is_some() {
+        WalletClient::connect(context)?.query(&requests::listaddresses_verbose())?
+    } else {
+        let spec = &context.spec;
+        let addresses = wallet_access::open(context)?.addresses(spec.coin_type);
+        addresses.iter().map(|owned| AddressEntry::new(owned, spec.address_version)).collect()
+    };
     if context.out.is_json() {
-        let list: Vec<_> = addresses
-            .iter()
-            .map(|owned| {
-                json!({
-                    "address": context.address_of(owned.hash).to_string(),
-                    "path": owned.path(),
-                    "change": owned.is_change(),
-                    "created": owned.created,
-                })
-            })
-            .collect();
-        return context.out.json(&list);
+        return context.out.json(&json!(entries));
     }
-    for owned in addresses {
-        context.out.line(context.address_of(owned.hash))?;
+    for entry in entries {
+        context.out.line(entry.address)?;
     }
     Ok(())
 }

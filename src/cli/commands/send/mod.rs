@@ -108,6 +108,9 @@ impl<'a> Order<'a> {
             let info = wallet.query(&requests::getaddressinfo(&address.to_string()))?;
             if !info.ismine {
                 self.check_wallet_file()?;
+                if context.remote.is_some() {
+                    return Err(wallet_access::not_owned(context, "--from", address));
+                }
             }
         }
 
@@ -122,11 +125,14 @@ impl<'a> Order<'a> {
 
     /// Opens the wallet file, and fails if it is unreadable or does not own the `--from` address.
     /// This is called only to explain another failure, because parsing the file costs more than a
-    /// payment.
-    fn check_wallet_file(&self) -> CliResult<Wallet> {
+    /// payment. Returns `None` for the wallet of a remote node.
+    fn check_wallet_file(&self) -> CliResult<Option<Wallet>> {
+        if self.context.remote.is_some() {
+            return Ok(None);
+        }
         let keys = wallet_access::open(self.context)?;
         wallet_access::check_owned(self.context, &keys, "--from", self.from)?;
-        Ok(keys)
+        Ok(Some(keys))
     }
 
     /// Returns the payment that was made with the same `--id`, if any. After a fee bump, that is
@@ -200,7 +206,9 @@ impl<'a> Order<'a> {
                 if let Ok(Some(payment)) = self.payment_with_same_id(wallet) {
                     return Err(Receipt::of_existing(payment).report_failure(context.out, error));
                 }
-                self.check_wallet_file()?.check_private_keys().or_fail()?;
+                if let Some(keys) = self.check_wallet_file()? {
+                    keys.check_private_keys().or_fail()?;
+                }
                 Err(error)
             }
             _ => Err(wallet.failure(error)),

@@ -9,7 +9,7 @@ use quarry_core::primitives::Txid;
 use quarry_core::util::format::count;
 use quarry_network::Condition;
 use quarry_rpc::results::PaymentEntry;
-use quarry_rpc::{Client, code, requests};
+use quarry_rpc::{code, requests};
 use serde_json::json;
 
 use super::receipt::{Receipt, describe_payment};
@@ -99,9 +99,13 @@ impl<'a> Wait<'a> {
                 }
                 Ok(Lookup::Forgotten) => self.on_forgotten(txid)?,
                 Ok(Lookup::Undecided) => self.on_undecided(),
-                Err(error) => self.reconnect(error).map_err(|error| {
-                    error.map_message(|text| format!("cannot follow {txid}: {text}"))
-                })?,
+                Err(error) => {
+                    self.reconnect(error).map_err(|error| {
+                        error.map_message(|text| format!("cannot follow {txid}: {text}"))
+                    })?;
+                    sleep(POLL_INTERVAL);
+                    continue;
+                }
             }
 
             if !self.wallet.has_node() {
@@ -198,7 +202,7 @@ impl<'a> Wait<'a> {
             self.has_noted_outage = true;
             self.note(&format!("note: waiting for the node: {error}"));
         }
-        match Client::find(context.network().path()) {
+        match follow::find_node(context)? {
             Ok(client) => self.wallet = WalletClient::of_node(context, client),
             Err(_) => follow::check_same_network(context)?,
         }
