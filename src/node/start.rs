@@ -18,9 +18,10 @@ use quarry_explorer::ExplorerContext;
 use quarry_mempool::{MempoolHandle, Policy};
 use quarry_miner::{MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
 use quarry_network::{Controls, NetworkHandle};
-use quarry_rpc::results::{DecimalAmount, FixedSettings};
+use quarry_rpc::results::DecimalAmount;
 use quarry_rpc::{
-    ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
+    ActiveCalls, Cookie, FixedSettings, LongPolls, NodeFile, Restart, RpcConfig, RpcContext,
+    RpcUser,
 };
 use quarry_wallet::service::WalletService;
 use tokio::sync::broadcast;

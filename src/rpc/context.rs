@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use super::restart::Restart;
 use super::server::active_calls::ActiveCalls;
 use crate::error::RpcError;
-use crate::results::FixedSettings;
 use crate::server::long_polls::LongPolls;
+use crate::settings::FixedSettings;
 
 /// Handles to the running node's services, shared by all RPC calls.
 pub struct RpcContext {

@@ -16,6 +16,7 @@
 //! | `requests` | the typed calls that the CLI and the lab make |
 //! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
 //! | `context` | the node services and settings available to handlers |
+//! | `settings` | the fixed settings that `getnodeinfo` reports |
 //! | `error` | error codes, and the mapping from other crates' errors |
 
 #![warn(unreachable_pub)]
@@ -31,6 +32,7 @@ mod restart;
 pub mod results;
 mod schema;
 mod server;
+mod settings;
 
 #[cfg(test)]
 mod tests;
@@ -47,6 +49,7 @@ pub use server::cookie::{Cookie, CookieError};
 pub use server::long_polls::LongPolls;
 pub use server::users::RpcUser;
 pub use server::{RpcConfig, limits, router};
+pub use settings::FixedSettings;
 
 pub use in_process::InProcess;
 pub use methods::is_method;

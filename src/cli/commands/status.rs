@@ -10,8 +10,8 @@ use quarry_core::util::format;
 use quarry_miner::{AutoMining, GuestMining};
 use quarry_network::{Condition, SyncProgress};
 use quarry_node::{Endpoints, OfflineChain};
-use quarry_rpc::results::{FixedSettings, GetMiningInfo, GetMiningStatus};
-use quarry_rpc::{Client, requests};
+use quarry_rpc::results::{GetMiningInfo, GetMiningStatus};
+use quarry_rpc::{Client, FixedSettings, requests};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 

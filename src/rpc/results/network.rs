@@ -9,6 +9,7 @@ use serde_json::Number;
 
 use crate::results::DecimalAmount;
 use crate::results::fields::nullable;
+use crate::settings::FixedSettings;
 
 /// The state of P2P networking.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -172,25 +173,6 @@ pub struct GetNodeInfo {
     /// The settings that stay fixed while the node runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<FixedSettings>,
-}
-
-/// The settings that stay fixed while the node runs.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct FixedSettings {
-    /// Whether the node looks for peers on the LAN with mDNS.
-    pub mdns: bool,
-    /// The fraction of its time that each mining thread hashes.
-    pub cpushare: f64,
-    /// The Stratum server's IP address and port, or null if the node does not serve it.
-    #[serde(deserialize_with = "nullable")]
-    pub stratum: Option<SocketAddr>,
-    /// The most coins that the faucet pays per request, or null if the node has no faucet.
-    #[serde(deserialize_with = "nullable")]
-    pub faucet: Option<DecimalAmount>,
-    /// The name of the wallet from which a faucet pays, which is empty for the default wallet. Null
-    /// on regtest, whose faucet has a key of its own.
-    #[serde(deserialize_with = "nullable")]
-    pub faucetwallet: Option<String>,
 }
 
 /// The arguments that restore the settings with which the node was started.
