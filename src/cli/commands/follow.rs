@@ -36,7 +36,7 @@ const MAX_FAILURE_TIME: Duration = Duration::from_secs(60);
 enum Obstacle {
     /// The node is still downloading blocks.
     Download,
-    /// No node is running, or a remote one is out of reach. The command waits for one without a time limit.
+    /// No node is running, or a remote one is out of reach. The command waits without a time limit.
     Stopped,
     /// The node runs, but each call since this time has failed.
     Failing(Instant),
