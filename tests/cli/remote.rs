@@ -166,7 +166,7 @@ fn commands_print_what_they_print_on_the_machine_of_the_node() {
     let server = Server::new();
     let home = &server.datadir;
     run(home, "--wallet unloaded create-wallet").ok();
-    let _node = server.up(&["--faucet"]);
+    let _node = server.up(&["--faucet", "5"]);
     let away = server.client(DataDir::new());
 
     let address = json(&away, "create-wallet")["address"].as_str().unwrap().to_owned();
