@@ -4,6 +4,9 @@ use std::ffi::c_int;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
+use std::time::Duration;
 
 use quarry_core::os::signals::is_ignored;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -11,6 +14,12 @@ use signal_hook::flag::{register, register_conditional_default, register_usize};
 use signal_hook::low_level::emulate_default_handler;
 
 use super::error::{CliResult, Context as _};
+
+/// How long [`Interrupts::with_deadline`] defers a signal. With less, a working node would have no
+/// time to respond. With much more, `docker stop` would kill the command before it has reported.
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// How often it checks for a signal.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The handlers of SIGINT, SIGTERM and SIGHUP. SIGQUIT always ends the command at once.
 pub(crate) struct Interrupts {
@@ -56,6 +65,30 @@ impl Interrupts {
             // A shell interrupts its script only if the command ends by the signal.
             let _ = emulate_default_handler(signal);
         }
+    }
+
+    /// Runs `work`. If it still runs `GRACE_PERIOD` after a deferred signal, calls `report`, and lets
+    /// the signal end the process.
+    pub(crate) fn with_deadline<T>(
+        &self,
+        report: impl FnOnce() + Send,
+        work: impl FnOnce() -> T,
+    ) -> T {
+        let (running, ended) = channel::<()>();
+        let watch = move || {
+            let outlasts = |time| ended.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
+            while !self.is_pending() && outlasts(POLL_INTERVAL) {}
+            if outlasts(GRACE_PERIOD) {
+                report();
+                self.allow();
+            }
+        };
+        thread::scope(|scope| {
+            // The thread ends when this sender is dropped, after `work` has returned.
+            let _running = running;
+            scope.spawn(watch);
+            work()
+        })
     }
 
     /// Returns whether a signal has been deferred.

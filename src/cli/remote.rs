@@ -129,7 +129,12 @@ impl RemoteNode {
             }
         }
 
-        let (client, info) = response.or_fail()?;
+        let (client, info) = response.map_err(|error| match error {
+            ClientError::InvalidResponse { is_transient: false, .. } => {
+                CliError::Failure(format!("{error}\ncheck that this is the node's RPC port"))
+            }
+            other => CliError::failure(other),
+        })?;
         let Login { host, .. } = &login;
         out.report(
             json!({ "node": host, "network": info.chain }),
@@ -176,13 +181,13 @@ fn identify(client: Client) -> Result<(Client, GetNodeInfo), ClientError> {
 }
 
 /// Whether an error can mean that a remote node, or the way to it, is down. A tunnel to a stopped
-/// node accepts the connection and closes it, which counts as an invalid response.
+/// node accepts the connection and closes it.
 pub(crate) const fn is_outage(error: &ClientError) -> bool {
     matches!(
         error,
         ClientError::NoAddress { .. }
             | ClientError::Unreachable(_)
             | ClientError::Timeout(_)
-            | ClientError::InvalidResponse { .. }
+            | ClientError::InvalidResponse { is_transient: true, .. }
     )
 }

@@ -1,6 +1,7 @@
 //! Calls the RPC methods of the selected wallet: in the local or remote node or, if there is none,
 //! in this process. The wallet commands therefore take the same path with and without a node.
 
+use std::fmt::Display;
 use std::path::Path;
 use std::time::Duration;
 
@@ -200,11 +201,7 @@ impl<'a> WalletClient<'a> {
         }
         match response {
             Err(error @ (ClientError::InvalidResponse { .. } | ClientError::Timeout(_))) => {
-                Err(CliError::Failure(format!(
-                    "the outcome is unknown: the node did not respond, but it may have sent the \
-                     transaction; check `{}` before you try again ({error})",
-                    self.context.wallet_command("wallet history")
-                )))
+                Err(unknown_outcome(self.context, error))
             }
             response => Ok(response),
         }
@@ -270,6 +267,15 @@ impl<'a> WalletClient<'a> {
         // The error has become a warning above.
         mined.ok().flatten()
     }
+}
+
+/// The error of a payment whose response has not arrived, because of `cause`.
+pub(crate) fn unknown_outcome(context: &Context, cause: impl Display) -> CliError {
+    CliError::Failure(format!(
+        "the outcome is unknown: the node did not respond, but it may have sent the transaction; \
+         check `{}` before you try again ({cause})",
+        context.wallet_command("wallet history")
+    ))
 }
 
 fn needs_unlock<T>(response: &Result<T, ClientError>) -> bool {

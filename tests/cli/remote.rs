@@ -278,6 +278,30 @@ fn send_pays_once_and_reports_an_unknown_outcome_if_the_response_is_lost() {
 }
 
 #[test]
+fn signal_ends_a_send_on_a_silent_connection_and_reports_an_unknown_outcome() {
+    let server = Server::new();
+    let _node = server.up(&[]);
+    let away = server.client(DataDir::new().with_shipped_limits());
+    server.tunnel.lose_response("sendfrom", Loss::Silence);
+    let mut send = start(&away, &format!("quarry send --to {NOBODY} --amount 1"));
+    wait_until("the mempool has the payment", || server.mempool_size() == 1);
+    send.signal("-TERM");
+    assert_eq!(send.wait(), None);
+    let error = fs::read_to_string(away.file("err")).unwrap();
+    assert!(error.contains("the outcome is unknown") && error.contains("(interrupted)"), "{error}");
+}
+
+#[test]
+fn follower_fails_at_the_port_of_the_explorer() {
+    let server = Server::new();
+    let node = server.up(&[]);
+    let away = server.client(DataDir::new());
+    let explorer = node.summary["explorer"].as_str().unwrap();
+    let host = explorer.trim_start_matches("http://").trim_end_matches('/');
+    run(&away, &format!("wallet history --follow --connect {host}")).fails(1, &["RPC port"]);
+}
+
+#[test]
 fn rpc_outlasts_the_silence_timeout_only_while_the_node_works_on_the_call() {
     let server = Server::new();
     let _node = server.up(&[]);

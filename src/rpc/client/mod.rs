@@ -111,6 +111,9 @@ pub enum ClientError {
         address: SocketAddr,
         /// What was wrong with the response.
         reason: String,
+        /// Whether the connection broke, or a server or proxy reported a failure of its own (5xx).
+        /// Otherwise the server works, but is not what the client expects.
+        is_transient: bool,
     },
 }
 
@@ -372,7 +375,11 @@ impl Client {
         serde_json::from_slice(body).map_err(|_| {
             let body = String::from_utf8_lossy(body);
             let text = truncate(body.trim(), MAX_QUOTED_CHARS);
-            self.bad_response(format!("HTTP {status}: {text}"))
+            ClientError::InvalidResponse {
+                address: self.address(),
+                reason: format!("HTTP {status}: {text}"),
+                is_transient: status.is_server_error(),
+            }
         })
     }
 
@@ -413,7 +420,7 @@ impl Client {
     }
 
     fn bad_response(&self, reason: String) -> ClientError {
-        ClientError::InvalidResponse { address: self.address(), reason }
+        ClientError::InvalidResponse { address: self.address(), reason, is_transient: false }
     }
 
     fn transport_error(&self, error: ureq::Error) -> ClientError {
@@ -423,7 +430,11 @@ impl Client {
                 self.connection_error()
             }
             ureq::Error::Timeout(_) => ClientError::Timeout(self.address()),
-            ureq::Error::Io(error) => self.bad_response(format!("the connection failed: {error}")),
+            ureq::Error::Io(error) => ClientError::InvalidResponse {
+                address: self.address(),
+                reason: format!("the connection failed: {error}"),
+                is_transient: true,
+            },
             other => self.bad_response(other.to_string()),
         }
     }

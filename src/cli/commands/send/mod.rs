@@ -32,7 +32,7 @@ use crate::cli::guest;
 use crate::cli::interrupts::Interrupts;
 use crate::cli::term::output::coins;
 use crate::cli::wallet_access;
-use crate::cli::wallet_client::WalletClient;
+use crate::cli::wallet_client::{WalletClient, unknown_outcome};
 
 /// The payment that the user has requested, with its addresses parsed.
 struct Order<'a> {
@@ -75,7 +75,15 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     }
 
     let interrupts = Interrupts::install()?;
-    let result = order.pay_and_report(wallet, &interrupts, warnings);
+    let pay = || order.pay_and_report(wallet, &interrupts, warnings);
+    let result = if context.remote.is_some() {
+        // A silent connection must not defer a signal for long.
+        let out = context.out;
+        let error = unknown_outcome(context, "interrupted");
+        interrupts.with_deadline(move || out.error(&error), pay)
+    } else {
+        pay()
+    };
     if interrupts.is_pending() {
         // The deferred signal ends the process before the caller could print the error.
         if let Err(error) = &result {
