@@ -40,7 +40,8 @@ pub use generate::{
 pub use genesis::mine_genesis;
 pub use quarry_core::sha256d::Kernel;
 pub use regtest::{
-    AutoMining, BlockId, DoubleSpend, Regtest, RegtestError, Reorg, ReorgChanges, faucet_payout,
+    AutoMining, BlockId, DoubleSpend, Regtest, RegtestError, Reorg, ReorgChanges, ReorgOptions,
+    faucet_payout,
 };
 pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,

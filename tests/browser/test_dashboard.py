@@ -49,6 +49,35 @@ def fork(page, lab):
     expect(blocks(page, "fork")).to_have_count(3)
 
 
+def test_reorg_from_the_form_keeps_a_payment_and_from_its_panel_takes_it_back(page, lab):
+    lab.act(action="mine", node=2, count=2)
+    lab.act(action="pay", to=3, amount=10, **{"from": 2})
+    lab.act(action="mine", node=2, count=1)
+    lab.act(action="wait")
+    visit(page, lab.control_url)
+
+    page.get_by_role("tab", name="Mining").click()
+    page.get_by_label("Depth").fill("1")
+    button(page, "Replace").click()
+    expect(page.locator("#toast")).to_contain_text("node 1 replaced 1 block after block 2 with 2")
+    expect(blocks(page, "stale")).to_have_count(1)
+
+    page.get_by_role("tab", name="Payments").click()
+    page.get_by_role("tabpanel").get_by_role("button", name="Tx 1").click()
+    payment = page.locator("article.transaction").first
+    expect(payment).to_contain_text("✓ Confirmed")
+    button(page, "Double-spend by a reorg").click()
+    expect(page.locator("#toast")).to_contain_text("node 2 replaced 2 blocks after block 2 with 3")
+    expect(payment).to_contain_text("✕ Lost")
+
+
+def test_dashboard_links_to_the_page_connect(page, lab):
+    visit(page, lab.watch_url)
+    with page.expect_popup() as popup:
+        page.get_by_role("link", name="Connect").click()
+    expect(popup.value.get_by_role("heading", level=1)).to_contain_text("Connect")
+
+
 def test_partition_by_clicking_forks_the_chain_and_healing_reorganises_it(page, lab):
     visit(page, lab.control_url)
     headline = page.get_by_role("heading", level=1)

@@ -215,10 +215,10 @@ fn regtest_features_are_refused_on_other_networks() {
         &["up", "--fund", "1"][..],
         &["up", "--detach", "--automine"],
         &["up", "--block-time", "1"],
-        &["reorg", "1"],
     ] {
         datadir.run(words).fails(2, &["only on regtest", "--chain regtest"]);
     }
+    datadir.run(&["reorg", "1"]).fails(2, &["only on regtest", "`quarry network reorg`"]);
     datadir.run(&["up", "--fund", "101"]).fails(2, &["0 to 100"]);
     assert_eq!(datadir.snapshot(), []);
 }

@@ -153,6 +153,40 @@ fn cut_forks_attached_nodes_and_heal_reorganises_them() {
 }
 
 #[test]
+fn guest_node_and_its_block_are_logged_and_it_follows_a_reorg() {
+    let (hosts, mut datadir) = running::<2>();
+    datadir.set("QUARRY_PUBLISHED_EXPLORER", "192.0.2.7:7659");
+    let lab = attach(datadir, "--no-mine");
+    assert_eq!(lab.owner("api/status", None)["connect_url"], "http://192.0.2.7:7659/connect");
+
+    let mut guest = DataDir::new();
+    guest.set("QUARRY_CHAIN", CHAIN);
+    let p2p = hosts[0].rpc("getnodeinfo")["p2p"].take();
+    let guest_node = guest.up(&["--no-mine", "--peer", p2p.as_str().unwrap()]);
+    let peer = guest.json(&["rpc", "getnodeinfo"])["peerid"].take();
+    let guests = || lab.events("guests").pop().map(|mut record| record["guests"].take());
+    wait_until("the lab shows the guest", || {
+        guests().is_some_and(|guests| guests[0]["peer"] == peer)
+    });
+    assert_eq!(guests().unwrap().as_array().unwrap().len(), 1);
+
+    guest.run(&["mine", "1"]).ok();
+    let guest_tip = || guest.run(&["rpc", "getbestblockhash"]).ok();
+    let guest_block = guest_tip();
+    wait_for(&lab, "tip", json!([guest_block, guest_block]));
+    assert!(lab.ok("reorg").starts_with("node 1 replaced 1 block after block 0 with 2, tip "));
+    wait_until("the guest follows", || hosts[1].rpc("getbestblockhash") == guest_tip());
+    let blocks = lab.events("guest_block");
+    assert_eq!(
+        blocks.iter().map(|block| &block["hash"]).collect::<Vec<_>>(),
+        [&json!(guest_block)]
+    );
+
+    drop(guest_node);
+    wait_until("the guest has left", || guests() == Some(json!([])));
+}
+
+#[test]
 fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
     let (mut hosts, datadir) = hosts::<3>();
     hosts[0].start(&["--link", "*,latency=5ms"]);

@@ -12,6 +12,7 @@ mod lessons;
 mod monitoring;
 mod off_script;
 mod privacy;
+mod reorg;
 mod research;
 mod results;
 mod scenarios;

@@ -197,6 +197,21 @@ pub(crate) enum NetworkCommand {
         #[arg(default_value = "1", value_parser = one_or_more::<NonZeroU32>)]
         count: NonZeroU32,
     },
+    /// Replace the last blocks with a longer branch, and wait until the nodes follow it
+    #[command(
+        after_help = "Examples:\n  quarry network reorg 6\n  quarry network reorg --double-spend TXID"
+    )]
+    Reorg {
+        /// Number of blocks to replace [default: the least that --double-spend needs, or else 1]
+        #[arg(value_parser = one_or_more::<NonZeroU32>)]
+        depth: Option<NonZeroU32>,
+        /// Make this transaction invalid, by spending its coins or an ancestor's again
+        #[arg(long, value_name = "TXID|LABEL")]
+        double_spend: Option<String>,
+        /// The node that mines and signs [default: the sender of a `network pay`, or else 1]
+        #[arg(long, value_name = "NODE")]
+        node: Option<NodeRef>,
+    },
     /// Pay from one node's wallet to another's, and print the txid
     #[command(after_help = "Examples:\n  quarry network pay 1 2 10\n  quarry network pay 1 3 10 \
             --double-spend TXID --via 3")]

@@ -13,16 +13,18 @@ use crate::cli::term::progress;
 pub(super) fn run(context: &Context, args: &ReorgArgs) -> CliResult {
     if !context.spec.is_regtest() {
         return Err(CliError::Usage(format!(
-            "reorg works only on regtest, but the network is '{}': add --chain regtest",
+            "reorg works only on regtest, but the network is '{}': to replace its blocks, run \
+             `quarry network reorg` where its lab runs, which on Compose is the service `lab`",
             context.spec.name
         )));
     }
     let client = running_node(context)?;
     let request = requests::reorg(ReorgParams {
-        depth: args.depth,
+        depth: Some(args.depth),
         drop: &args.drop,
         double_spend: &args.double_spend,
         unconfirm: &args.unconfirm,
+        address: None,
     });
     let response = progress::during("Reorganising the chain", || client.get(&request.as_json()))
         .map_err(rpc_failure)?;

@@ -1,10 +1,11 @@
 //! Tests of the explorer on a development chain: automine, the faucet, labels and `reorg`.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use quarry_core::primitives::{Encode, OutPoint, Txid};
 use quarry_miner::testing::wait_until;
-use quarry_miner::{AutoMining, Regtest, ReorgChanges, faucet_payout};
+use quarry_miner::{AutoMining, Regtest, ReorgChanges, ReorgOptions, faucet_payout};
 use serde_json::json;
 
 use super::esplora::request;
@@ -49,7 +50,13 @@ impl Site {
             double_spend: Vec::new(),
             unconfirm: unconfirm.to_vec(),
         };
-        self.tools().reorg(depth, &changes, &|_| None).unwrap();
+        let options = ReorgOptions {
+            depth: Some(depth),
+            payout: faucet_payout(),
+            deadline: Instant::now() + Duration::from_secs(60),
+            cancel: &AtomicBool::new(false),
+        };
+        self.tools().reorg(options, &changes, &|_| None).unwrap();
     }
 }
 

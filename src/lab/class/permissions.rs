@@ -90,6 +90,7 @@ mod tests {
             (pay(json!({ "label": "welcome" })), [false, false]),
             (json!({ "action": "leave", "node": 5 }), [false, false]),
             (json!({ "action": "mine", "node": 4 }), [false, false]),
+            (json!({ "action": "reorg", "node": 4 }), [false, false]),
         ] {
             let parsed: Action = serde_json::from_value(action.clone()).unwrap();
             let resolve = |node: &NodeRef| node.0.parse().ok();

@@ -35,6 +35,7 @@ use super::parallel::for_each;
 use super::payments::inspection::{inspect, inspector, tamper};
 use super::payments::mining::Mining;
 use super::payments::paying::{Approval, Shortfall, pay};
+use super::payments::reorg::reorg;
 use super::process::child::Termination;
 use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
@@ -298,7 +299,10 @@ impl Controller {
                 self.traffic.set_rate(reconciler, rate.0)?;
                 Ok(Outcome::traffic(*rate))
             }
-            Action::Mine { node, count } => mining.mine(&*cluster.client(node)?, count.get()),
+            Action::Mine { node, count } => {
+                mining.mine_and_report(&*cluster.client(node)?, count.get())
+            }
+            Action::Reorg(request) => reorg(reconciler, request, &self.payments),
             Action::Fund { node } => mining.fund(&*cluster.client(node)?),
             Action::Pay(payment) => {
                 let always_approve: Approval<'_> = &|_| Ok(());
@@ -365,7 +369,12 @@ impl LiveNetwork for Controller {
     }
 
     fn status(&self, dashboard: &str) -> Status {
-        status::snapshot(self.cluster(), dashboard, |number| self.processes()?.pid(number))
+        let connect_url = match &self.supervisor {
+            Supervisor::Processes(_) => None,
+            Supervisor::Attached(attached) => attached.attachment().connect_url.clone(),
+        };
+        let pid = |number| self.processes()?.pid(number);
+        status::snapshot(self.cluster(), dashboard, connect_url, pid)
     }
 
     fn has_removed_stopped_nodes(&self) -> bool {

@@ -10,6 +10,7 @@ use super::cluster::Cluster;
 pub(super) fn snapshot(
     cluster: &Cluster,
     dashboard: &str,
+    connect_url: Option<String>,
     pid: impl Fn(usize) -> Option<u32>,
 ) -> Status {
     let observed = cluster.log.observed(ObservedState::clone);
@@ -37,6 +38,7 @@ pub(super) fn snapshot(
     Status {
         nodes: nodes.collect(),
         dashboard: dashboard.to_owned(),
+        connect_url,
         ready: observed.started,
         attached: cluster.is_attached,
         chain: cluster.config.chain.name.clone(),

@@ -7,11 +7,14 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
+use quarry_chain::{ChainReader, Tip};
 use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::faucet::FAUCET;
-use super::{Regtest, RegtestError, database_error, p2pkh_output, signed_transaction};
+use super::{
+    Regtest, RegtestError, ReorgChanges, database_error, p2pkh_output, signed_transaction,
+};
 
 /// Maximum number of ancestors searched for one that can be replaced.
 const MAX_ANCESTORS: usize = 1000;
@@ -34,16 +37,22 @@ pub struct DoubleSpend {
 struct LocatedTx {
     txid: Txid,
     tx: Arc<Transaction>,
-    /// The height of its block; `None` if it is in the mempool or was dropped.
-    height: Option<u32>,
+    /// The least depth of a reorg that disconnects its block; 0 if it is unconfirmed.
+    confirmations: u32,
+}
+
+/// A transaction for which the node can sign a conflicting one.
+struct Candidate {
+    original: LocatedTx,
+    replacement: Arc<Transaction>,
 }
 
 /// Plans the changes of one reorg.
 pub(super) struct Planner<'a> {
     tools: &'a Regtest,
     keys: KeySource<'a>,
-    fork_height: u32,
-    tip_height: u32,
+    /// The chain as it was when the reorg began. Other miners may extend it at any time.
+    view: ChainReader,
     /// Transactions that earlier reorgs dropped.
     dropped: HashMap<Txid, Arc<Transaction>>,
     /// The replacement of each replaced transaction.
@@ -51,15 +60,16 @@ pub(super) struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(
-        tools: &'a Regtest,
-        keys: KeySource<'a>,
-        fork_height: u32,
-        tip_height: u32,
-    ) -> Result<Self, RegtestError> {
+    pub(super) fn new(tools: &'a Regtest, keys: KeySource<'a>) -> Result<Self, RegtestError> {
         let dropped =
             tools.mempool.dropped_blocking()?.into_iter().map(|tx| (tx.txid(), tx)).collect();
-        Ok(Self { tools, keys, fork_height, tip_height, dropped, replacements: HashMap::new() })
+        let view = tools.chain.reader().view();
+        Ok(Self { tools, keys, view, dropped, replacements: HashMap::new() })
+    }
+
+    /// Returns the tip from which depths are counted.
+    pub(super) fn tip(&self) -> Tip {
+        self.view.tip()
     }
 
     pub(super) fn into_replacements(self) -> HashMap<Txid, Arc<Transaction>> {
@@ -67,82 +77,109 @@ impl<'a> Planner<'a> {
     }
 
     fn locate(&self, txid: Txid) -> Result<Option<LocatedTx>, RegtestError> {
-        if let Some(confirmed) =
-            self.tools.chain.reader().transaction(&txid).map_err(database_error)?
-        {
-            let tx = Arc::new(confirmed.tx);
-            return Ok(Some(LocatedTx { txid, tx, height: Some(confirmed.height) }));
+        if let Some(confirmed) = self.view.transaction(&txid).map_err(database_error)? {
+            let confirmations = self.tip().height - confirmed.height + 1;
+            return Ok(Some(LocatedTx { txid, tx: Arc::new(confirmed.tx), confirmations }));
         }
-        let unconfirmed =
+        let mut unconfirmed =
             self.tools.mempool.get_blocking(txid)?.or_else(|| self.dropped.get(&txid).cloned());
-        Ok(unconfirmed.map(|tx| LocatedTx { txid, tx, height: None }))
+        if unconfirmed.is_none() {
+            // A block after the view's tip may have taken it from the mempool.
+            let later = self.tools.chain.reader().transaction(&txid).map_err(database_error)?;
+            unconfirmed = later.map(|later| Arc::new(later.tx));
+        }
+        Ok(unconfirmed.map(|tx| LocatedTx { txid, tx, confirmations: 0 }))
     }
 
-    /// Returns the confirmations of a transaction that is too deep for the reorg to reach.
-    fn confirmations_if_too_deep(&self, located: &LocatedTx) -> Option<u32> {
-        let height = located.height.filter(|height| *height <= self.fork_height)?;
-        Some(self.tip_height - height + 1)
-    }
-
-    /// Finds a transaction that the user named and that the reorg can remove.
-    fn removable(&self, txid: Txid) -> Result<LocatedTx, RegtestError> {
+    /// Finds a transaction that the user named and that a reorg of `depth` blocks can remove.
+    fn removable(&self, txid: Txid, depth: u32) -> Result<LocatedTx, RegtestError> {
         let located = self.locate(txid)?.ok_or(RegtestError::UnknownTransaction(txid))?;
         if located.tx.is_coinbase() {
             return Err(RegtestError::Coinbase(txid));
         }
-        if let Some(confirmations) = self.confirmations_if_too_deep(&located) {
-            return Err(RegtestError::TooDeep { txid, confirmations });
+        if located.confirmations > depth {
+            return Err(RegtestError::TooDeep { txid, confirmations: located.confirmations });
         }
         Ok(located)
     }
 
-    /// Returns the transaction `txid` if it is in a block that the reorg disconnects.
-    pub(super) fn droppable(&self, txid: &Txid) -> Result<Arc<Transaction>, RegtestError> {
-        let located = self.removable(*txid)?;
-        if located.height.is_none() {
+    /// Returns the least depth with which a reorg can make `changes`, or 1 if there are none.
+    pub(super) fn least_depth(&self, changes: &ReorgChanges) -> Result<u32, RegtestError> {
+        let any_depth = u32::MAX;
+        let mut depths = Vec::new();
+        for txid in changes.drop.iter().chain(&changes.unconfirm) {
+            depths.push(self.removable(*txid, any_depth)?.confirmations);
+        }
+        for txid in &changes.double_spend {
+            let candidates = self.candidates(self.removable(*txid, any_depth)?)?;
+            let least = candidates.iter().map(|candidate| candidate.original.confirmations).min();
+            depths.push(least.ok_or(RegtestError::NoKey(*txid))?);
+        }
+        Ok(depths.into_iter().max().unwrap_or(1))
+    }
+
+    /// Returns the transaction `txid` if it is in one of the last `depth` blocks.
+    pub(super) fn droppable(
+        &self,
+        txid: &Txid,
+        depth: u32,
+    ) -> Result<Arc<Transaction>, RegtestError> {
+        let located = self.removable(*txid, depth)?;
+        if located.confirmations == 0 {
             return Err(RegtestError::Unconfirmed(*txid));
         }
         Ok(located.tx)
     }
 
-    /// Plans a replacement that makes the transaction `txid` invalid. Searches the transaction and
-    /// then its ancestors, nearest first, for one that can be replaced.
-    pub(super) fn double_spend(&mut self, txid: Txid) -> Result<DoubleSpend, RegtestError> {
-        let mut queue = VecDeque::from([self.removable(txid)?]);
-        let mut seen = HashSet::new();
+    /// Plans a replacement that makes the transaction `txid` invalid. It replaces the nearest
+    /// candidate that a reorg of `depth` blocks reaches.
+    pub(super) fn double_spend(
+        &mut self,
+        txid: Txid,
+        depth: u32,
+    ) -> Result<DoubleSpend, RegtestError> {
         let mut too_deep_error = None;
+        for Candidate { original, replacement } in self.candidates(self.removable(txid, depth)?)? {
+            let LocatedTx { txid: replaced, confirmations, .. } = original;
+            if confirmations <= depth {
+                let double_spend = DoubleSpend { txid, replaced, replacement: replacement.txid() };
+                self.replacements.insert(replaced, replacement);
+                return Ok(double_spend);
+            }
+            // The error names the nearest such ancestor.
+            too_deep_error.get_or_insert(RegtestError::AncestorTooDeep {
+                txid,
+                ancestor: replaced,
+                confirmations,
+            });
+        }
+        Err(too_deep_error.unwrap_or(RegtestError::NoKey(txid)))
+    }
+
+    /// Returns `target` if the node can replace it. Otherwise returns the first such ancestor on each
+    /// path of inputs, nearest first.
+    fn candidates(&self, target: LocatedTx) -> Result<Vec<Candidate>, RegtestError> {
+        let target_txid = target.txid;
+        let mut candidates = Vec::new();
+        let mut queue = VecDeque::from([target]);
+        let mut seen = HashSet::new();
         while let Some(original) = queue.pop_front() {
-            let is_ancestor = original.txid != txid;
+            let is_ancestor = original.txid != target_txid;
             let replacement = match self.replacements.get(&original.txid) {
                 Some(planned) => Some(Arc::clone(planned)),
                 None => self.build_replacement(&original, is_ancestor)?.map(Arc::new),
             };
-            let Some(replacement) = replacement else {
-                for parent in original.tx.inputs.iter().map(|input| input.previous_output.txid) {
-                    if seen.len() < MAX_ANCESTORS && seen.insert(parent) {
-                        queue.extend(self.locate(parent)?);
-                    }
-                }
-                continue;
-            };
-
-            if let Some(confirmations) = self.confirmations_if_too_deep(&original) {
-                // The error names the nearest such ancestor.
-                let ancestor = original.txid;
-                too_deep_error.get_or_insert(RegtestError::AncestorTooDeep {
-                    txid,
-                    ancestor,
-                    confirmations,
-                });
+            if let Some(replacement) = replacement {
+                candidates.push(Candidate { original, replacement });
                 continue;
             }
-
-            let double_spend =
-                DoubleSpend { txid, replaced: original.txid, replacement: replacement.txid() };
-            self.replacements.insert(original.txid, replacement);
-            return Ok(double_spend);
+            for parent in original.tx.inputs.iter().map(|input| input.previous_output.txid) {
+                if seen.len() < MAX_ANCESTORS && seen.insert(parent) {
+                    queue.extend(self.locate(parent)?);
+                }
+            }
         }
-        Err(too_deep_error.unwrap_or(RegtestError::NoKey(txid)))
+        Ok(candidates)
     }
 
     /// Builds a transaction that conflicts with `original`, if a key of its inputs is known. The
@@ -154,7 +191,7 @@ impl<'a> Planner<'a> {
         is_ancestor: bool,
     ) -> Result<Option<Transaction>, RegtestError> {
         let tx = &original.tx;
-        let is_confirmed = original.height.is_some();
+        let is_confirmed = original.confirmations > 0;
         let mut inputs = Vec::new();
         let mut total = Amount::ZERO;
         for outpoint in tx.inputs.iter().map(|input| input.previous_output) {
@@ -189,7 +226,7 @@ impl<'a> Planner<'a> {
         outpoint: OutPoint,
         is_spender_confirmed: bool,
     ) -> Result<Option<(PubkeyHash, Amount)>, RegtestError> {
-        let reader = self.tools.chain.reader();
+        let reader = &self.view;
         if !is_spender_confirmed {
             let coin = reader.coins(&[outpoint]).map_err(database_error)?.pop().flatten();
             return Ok(coin.map(|coin| (coin.pubkey_hash, coin.value)));

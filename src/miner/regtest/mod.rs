@@ -1,4 +1,5 @@
-//! Tools for developing against regtest, where a block takes two hashes.
+//! Tools for developing against regtest, where a block takes two hashes. Only the reorg also works
+//! on other networks.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -31,10 +32,13 @@ use super::template::{Template, TemplateError};
 pub use auto::AutoMining;
 pub use double_spend::DoubleSpend;
 pub use faucet::faucet_payout;
-pub use reorg::{Reorg, ReorgChanges};
+pub use reorg::{Reorg, ReorgChanges, ReorgOptions};
 
 /// Maximum attempts of an operation whose blocks other miners keep making stale.
 const MAX_RACES: usize = 100;
+/// Number of nonces in one attempt to mine a block: a million hashes. A higher number delays the
+/// reaction to a cancellation, and a lower one spends more of the time on building templates.
+const NONCES_PER_ATTEMPT: u32 = 1 << 16;
 
 /// A failure of a regtest tool.
 #[derive(Debug, thiserror::Error)]
@@ -90,6 +94,13 @@ pub enum RegtestError {
     NotMined { txid: Txid, cause: Box<Self> },
     #[error("other miners keep extending the chain; pause them and try again")]
     Outpaced,
+    #[error(
+        "the reorg has run out of time after {mined} of at least {needed} blocks, and the old branch \
+         stays active; use a smaller depth"
+    )]
+    TimedOut { mined: usize, needed: usize },
+    #[error("the reorg was cancelled, and the old branch stays active")]
+    Cancelled,
     #[error("database: {0}")]
     Database(String),
     #[error(transparent)]
@@ -132,8 +143,8 @@ impl RegtestState {
     }
 }
 
-/// The regtest tools: automatic blocks, the faucet and reorgs on demand. Their methods block, and
-/// must be used on regtest only.
+/// The regtest tools: automatic blocks, the faucet and reorgs on demand. Their methods block. All
+/// except [`Self::reorg`] must be used on regtest only.
 #[derive(Clone)]
 pub struct Regtest {
     pub(super) chain: ChainHandle,
@@ -167,8 +178,7 @@ impl Regtest {
         Ok(confirmed.is_some())
     }
 
-    /// Mines a block on any known `parent`, and submits it.
-    /// The caller must finish with [`ChainHandle::sync_blocking`].
+    /// Like [`Self::try_mine_on`], for regtest's difficulty.
     fn mine_on(
         &self,
         parent: BlockHash,
@@ -176,23 +186,37 @@ impl Regtest {
         payout: PubkeyHash,
         time: u64,
     ) -> Result<MinedBlock, RegtestError> {
+        let block = self.try_mine_on(parent, transactions, payout, time)?;
+        Ok(block.expect("every second hash meets the regtest target"))
+    }
+
+    /// Tries [`NONCES_PER_ATTEMPT`] nonces for a block on any known `parent`, and submits the block
+    /// if one of them solves it. The caller must finish with [`ChainHandle::sync_blocking`].
+    fn try_mine_on(
+        &self,
+        parent: BlockHash,
+        transactions: Vec<TemplateTx>,
+        payout: PubkeyHash,
+        time: u64,
+    ) -> Result<Option<MinedBlock>, RegtestError> {
         let context =
             self.chain.parent_context(&parent).ok_or(SubmitError::UnknownParent(parent))?;
         let template =
             Template::assemble(self.chain.reader().spec(), context, transactions, payout, time)?;
 
-        // The random extra nonce makes the block differ from one that it replaces.
+        // The random extra nonce makes the block differ from one that it replaces, and from
+        // earlier attempts.
         let extra_nonce =
             getrandom::u64().map_err(|error| GenerateError::Random(error.to_string()))?;
         let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
-        let header = scanner
-            .run(NonceRange { first: 0, count: u32::MAX })
-            .expect("every second hash meets the regtest target");
+        let Some(header) = scanner.run(NonceRange { first: 0, count: NONCES_PER_ATTEMPT }) else {
+            return Ok(None);
+        };
 
         let block = template.solved(extra_nonce, header);
         let id = BlockId { hash: block.hash(), height: template.height() };
         let accepted = self.chain.submit_prepared_blocking(block.defer_sync())?;
-        Ok(MinedBlock { id, is_tip: matches!(accepted, BlockAccepted::NewTip { .. }) })
+        Ok(Some(MinedBlock { id, is_tip: matches!(accepted, BlockAccepted::NewTip { .. }) }))
     }
 }
 

@@ -1,17 +1,20 @@
 //! A reorg on demand: a competing branch that is one block longer than the blocks it replaces.
 //!
 //! Each new block has the timestamp and the transactions of the block at its height, so time locks
-//! and coinbase maturity hold as before. The rewards go to the faucet.
+//! and coinbase maturity hold as before. Equal timestamps also give equal bits, so the new branch
+//! raises the difficulty only by the step of its one extra block.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use quarry_chain::SubmitError;
-use quarry_core::primitives::{Block, BlockHash, Encode, Transaction, Txid};
+use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Transaction, Txid};
 use quarry_mempool::TemplateTx;
 
 use super::double_spend::{DoubleSpend, KeySource, Planner};
-use super::{BlockId, MAX_RACES, Regtest, RegtestError, database_error, faucet_payout, lock};
+use super::{BlockId, MAX_RACES, Regtest, RegtestError, database_error, lock};
 use crate::generate::zero_fee_entry;
 
 /// Number of dropped transactions that are remembered for the explorer. A transaction is dropped if
@@ -19,7 +22,7 @@ use crate::generate::zero_fee_entry;
 const MAX_REMEMBERED: usize = 1000;
 
 /// The transactions that [`Regtest::reorg`] does not mine again.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ReorgChanges {
     /// Transactions that stay out of the mempool until they are submitted manually.
     pub drop: Vec<Txid>,
@@ -27,6 +30,20 @@ pub struct ReorgChanges {
     pub double_spend: Vec<Txid>,
     /// Transactions that return to the mempool.
     pub unconfirm: Vec<Txid>,
+}
+
+/// How [`Regtest::reorg`] mines its branch.
+#[derive(Debug, Clone, Copy)]
+pub struct ReorgOptions<'a> {
+    /// The number of blocks to disconnect. The default is the least that the changes need, or 1
+    /// without changes. That is 0 for the double spend of an unconfirmed transaction.
+    pub depth: Option<u32>,
+    /// Recipient of the block rewards.
+    pub payout: PubkeyHash,
+    /// When the reorg gives up.
+    pub deadline: Instant,
+    /// Setting this flag makes the reorg give up.
+    pub cancel: &'a AtomicBool,
 }
 
 /// The result of [`Regtest::reorg`].
@@ -58,9 +75,10 @@ struct Plan {
 }
 
 /// A block of the new branch that is yet to be mined.
+#[derive(Default)]
 struct PlannedBlock {
-    /// The timestamp, in Unix seconds.
-    time: u64,
+    /// The timestamp of the block that it replaces, in Unix seconds. `None` above the old tip.
+    time: Option<u32>,
     transactions: Vec<TemplateTx>,
 }
 
@@ -79,12 +97,11 @@ struct Branch {
 
 impl Branch {
     /// Replaces `old_blocks` block by block. The replacements of unconfirmed transactions go into a
-    /// further block with the timestamp `now`.
+    /// further block.
     fn new(
         old_blocks: Vec<Block>,
         changes: &ReorgChanges,
         mut replacements: HashMap<Txid, Arc<Transaction>>,
-        now: u64,
     ) -> Self {
         let to_drop: HashSet<&Txid> = changes.drop.iter().collect();
         let mut to_return: HashSet<Txid> = changes.unconfirm.iter().copied().collect();
@@ -112,7 +129,7 @@ impl Branch {
                     transactions.push(zero_fee_entry(tx));
                 }
             }
-            branch.blocks.push(PlannedBlock { time: block.header.time.into(), transactions });
+            branch.blocks.push(PlannedBlock { time: Some(block.header.time), transactions });
         }
 
         let transactions = replacements
@@ -120,7 +137,7 @@ impl Branch {
             .filter(|tx| !spends_from(tx, &branch.removed) && !spends_from(tx, &to_return))
             .map(zero_fee_entry)
             .collect();
-        branch.blocks.push(PlannedBlock { time: now, transactions });
+        branch.blocks.push(PlannedBlock { time: None, transactions });
         branch
     }
 
@@ -134,17 +151,22 @@ fn spends_from(tx: &Transaction, parents: &HashSet<Txid>) -> bool {
 }
 
 impl Regtest {
-    /// Replaces the last `depth` blocks with a branch that has more work and differs by `changes`.
-    /// Invalid arguments change nothing.
+    /// Replaces the last blocks with a branch that has more work and differs by `changes`. Invalid
+    /// arguments change nothing, and a reorg that gives up leaves only a side branch.
     pub fn reorg(
         &self,
-        depth: u32,
+        options: ReorgOptions<'_>,
         changes: &ReorgChanges,
         keys: KeySource<'_>,
     ) -> Result<Reorg, RegtestError> {
         let _operation = self.lock_operation();
-        let tip = self.chain.reader().tip();
-        if !(1..=tip.height).contains(&depth) {
+        let planner = Planner::new(self, keys)?;
+        let tip = planner.tip();
+        let depth = match options.depth {
+            Some(depth) => depth,
+            None => planner.least_depth(changes)?,
+        };
+        if options.depth == Some(0) || depth > tip.height {
             return Err(RegtestError::Depth { depth, height: tip.height });
         }
 
@@ -155,15 +177,15 @@ impl Regtest {
             .map(|(height, block)| BlockId { hash: block.hash(), height })
             .collect();
         disconnected.reverse();
-        let planner = Planner::new(self, keys, fork.height, tip.height)?;
-        let Plan { to_drop, double_spends, branch } = self.plan(planner, old_blocks, changes)?;
+        let Plan { to_drop, double_spends, branch } =
+            Self::plan(planner, depth, old_blocks, changes)?;
 
         self.refresh_held()?;
         let mut dropped = branch.dropped;
         // The reorg's events refresh explorer pages, which must already find the dropped transactions.
         self.remember_dropped(&dropped);
         self.mempool.add_dropped_blocking(to_drop)?;
-        let connected = match self.mine_branch(fork.hash, branch.blocks, &mut disconnected) {
+        let connected = match self.mine_branch(fork, branch.blocks, options, &mut disconnected) {
             Ok(connected) => connected,
             Err(error) => {
                 // The first error is the one to report, even if the mempool has stopped too.
@@ -189,27 +211,26 @@ impl Regtest {
     /// Checks that `changes` are possible and compatible, and plans the branch that replaces
     /// `old_blocks`. Changes neither the chain nor the mempool.
     fn plan(
-        &self,
         mut planner: Planner<'_>,
+        depth: u32,
         old_blocks: Vec<Block>,
         changes: &ReorgChanges,
     ) -> Result<Plan, RegtestError> {
         let to_drop = changes
             .drop
             .iter()
-            .map(|txid| planner.droppable(txid))
+            .map(|txid| planner.droppable(txid, depth))
             .collect::<Result<Vec<_>, _>>()?;
         for txid in &changes.unconfirm {
-            planner.droppable(txid)?;
+            planner.droppable(txid, depth)?;
         }
         let double_spends = changes
             .double_spend
             .iter()
-            .map(|txid| planner.double_spend(*txid))
+            .map(|txid| planner.double_spend(*txid, depth))
             .collect::<Result<Vec<_>, _>>()?;
 
-        let branch =
-            Branch::new(old_blocks, changes, planner.into_replacements(), self.chain.now());
+        let branch = Branch::new(old_blocks, changes, planner.into_replacements());
         for txid in &changes.unconfirm {
             if branch.removed.contains(txid) {
                 return Err(RegtestError::CannotReturn(*txid));
@@ -305,44 +326,63 @@ impl Regtest {
         Ok((hash, blocks))
     }
 
-    /// Mines `blocks` on `parent`, and then empty blocks if another miner has extended the old
-    /// branch meanwhile. Adds that miner's blocks to the front of `disconnected`.
+    /// Mines `blocks` on `fork`, and then empty blocks if other miners have extended the old branch
+    /// meanwhile. Adds those miners' blocks to the front of `disconnected`.
     fn mine_branch(
         &self,
-        mut parent: BlockHash,
+        fork: BlockId,
         blocks: Vec<PlannedBlock>,
+        options: ReorgOptions<'_>,
         disconnected: &mut Vec<BlockId>,
     ) -> Result<Vec<BlockId>, RegtestError> {
         let reader = self.chain.reader();
-        let planned_count = blocks.len();
-        let empty_blocks = std::iter::repeat_with(|| PlannedBlock {
-            time: self.chain.now(),
-            transactions: Vec::new(),
-        });
+        let needed = blocks.len();
+        // The deeper the reorg, the more blocks the other miners find during it.
+        let empty_blocks = std::iter::repeat_with(PlannedBlock::default).take(needed + MAX_RACES);
         let mut connected = Vec::new();
-        for PlannedBlock { time, transactions } in
-            blocks.into_iter().chain(empty_blocks.take(MAX_RACES))
-        {
-            // Record the blocks that other miners have added to the old branch meanwhile.
-            while let Some(height) = disconnected.first().map(|block| block.height + 1)
-                && let Some(hash) = reader.hash_at(height)
-            {
-                disconnected.insert(0, BlockId { hash, height });
-            }
+        let mut parent = fork;
+        for planned in blocks.into_iter().chain(empty_blocks) {
+            let block = loop {
+                if options.cancel.load(Ordering::Relaxed) {
+                    return Err(RegtestError::Cancelled);
+                }
+                if Instant::now() >= options.deadline {
+                    return Err(RegtestError::TimedOut { mined: connected.len(), needed });
+                }
+                while let height = disconnected.first().unwrap_or(&fork).height + 1
+                    && let Some(hash) = reader.hash_at(height)
+                {
+                    disconnected.insert(0, BlockId { hash, height });
+                }
 
-            // A test may have set the clock back since the replaced block was mined.
-            let now = self.chain.now();
-            let is_too_late = time > now.saturating_add(reader.spec().max_future_drift.into());
-            let time = if is_too_late { now } else { time };
-
-            let block = self.mine_on(parent, transactions, faucet_payout(), time)?;
-            parent = block.id.hash;
+                let time = self.timestamp(&planned, parent.height + 1);
+                let transactions = planned.transactions.clone();
+                if let Some(block) =
+                    self.try_mine_on(parent.hash, transactions, options.payout, time)?
+                {
+                    break block;
+                }
+            };
+            parent = block.id;
             connected.push(block.id);
-            if block.is_tip && connected.len() >= planned_count {
+            if block.is_tip && connected.len() >= needed {
                 self.chain.sync_blocking()?;
                 return Ok(connected);
             }
         }
         Err(RegtestError::Outpaced)
+    }
+
+    /// Returns the timestamp for the new block at `height`: that of the block that it replaces, even
+    /// if another miner has only just found that block, or else the current time.
+    fn timestamp(&self, planned: &PlannedBlock, height: u32) -> u64 {
+        let reader = self.chain.reader();
+        let active_time = || Some(reader.header_info(&reader.hash_at(height)?)?.header.time);
+        let replaced_time = planned.time.or_else(active_time).map(u64::from);
+
+        // A test may have set the clock back since the replaced block was mined.
+        let now = self.chain.now();
+        let latest = now.saturating_add(reader.spec().max_future_drift.into());
+        replaced_time.filter(|time| *time <= latest).unwrap_or(now)
     }
 }

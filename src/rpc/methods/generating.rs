@@ -242,10 +242,7 @@ impl Wake for SetOnWake {
 }
 
 /// Runs `mine` with a flag that is set when the client disconnects or the node shuts down.
-fn until_cancelled<T>(
-    call: &Call<'_>,
-    mine: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,
-) -> Result<T, RpcError> {
+pub(super) fn until_cancelled<T>(call: &Call<'_>, mine: impl FnOnce(&AtomicBool) -> T) -> T {
     // Polling the token once registers the flag as its waker. A task that waited for the token
     // instead would wake the runtime twice for each call.
     let flag = Arc::new(SetOnWake::default());
@@ -255,14 +252,20 @@ fn until_cancelled<T>(
         waker.wake();
     }
 
-    mine(&flag.is_set).map_err(|error| match error {
-        GenerateError::Submit(error) => error.into(),
-        GenerateError::Proposal { reason, message } => RpcError::new(
-            code::VERIFY_ERROR,
-            format!("TestBlockValidity failed: {reason}, {message}"),
-        ),
-        GenerateError::Cancelled | GenerateError::Template(_) | GenerateError::Random(_) => {
-            RpcError::new(code::MISC_ERROR, error.to_string())
+    mine(&flag.is_set)
+}
+
+impl From<GenerateError> for RpcError {
+    fn from(error: GenerateError) -> Self {
+        match error {
+            GenerateError::Submit(error) => error.into(),
+            GenerateError::Proposal { reason, message } => Self::new(
+                code::VERIFY_ERROR,
+                format!("TestBlockValidity failed: {reason}, {message}"),
+            ),
+            GenerateError::Cancelled | GenerateError::Template(_) | GenerateError::Random(_) => {
+                Self::new(code::MISC_ERROR, error.to_string())
+            }
         }
-    })
+    }
 }

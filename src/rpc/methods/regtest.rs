@@ -1,21 +1,24 @@
 //! Methods for developing against regtest: automatic blocks, the faucet and reorgs on demand.
+//! Only `reorg` also works on other networks.
 //!
 //! With *automine*, the node mines a block for each transaction that enters the mempool. The
 //! *faucet* pays any address from block rewards, without a wallet.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quarry_core::keys::{Address, SecretKey};
 use quarry_core::primitives::{Amount, AmountError, COIN, PubkeyHash, Txid};
 use quarry_core::util::input::trim;
-use quarry_miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
+use quarry_miner::{
+    AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges, ReorgOptions, faucet_payout,
+};
 use quarry_wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::generating::dating;
+use super::generating::{dating, until_cancelled};
 use super::raw_transactions::packages::SUBMITPACKAGE;
 use super::raw_transactions::relay::GETRAWTRANSACTION;
 use crate::context::RpcContext;
@@ -28,6 +31,10 @@ use crate::schema::method::{
 
 /// Maximum recipients of one faucet payment, which keeps it within the mempool's size limit.
 const MAX_RECIPIENTS: usize = 1000;
+
+/// How long `reorg` mines before it gives up. A shorter time would rule out deep reorgs, and a longer
+/// one keeps a core busy with a race that it may never win.
+const REORG_TIME_LIMIT: Duration = Duration::from_secs(300);
 
 /// The default `amount` of `faucet`.
 const ONE_COIN: Amount = {
@@ -73,7 +80,12 @@ pub(crate) const FAUCET: Method<Faucet> = Method {
 pub(crate) const REORG: Method<Reorg> = Method {
     name: "reorg",
     params: &[
-        required("depth", Kind::Integer, "The number of blocks to disconnect"),
+        optional(
+            "depth",
+            Kind::Integer,
+            "The number of blocks to disconnect (default: the least that the named transactions \
+             need, which is none for an unconfirmed one; without transactions, 1)",
+        ),
         optional(
             "drop",
             Kind::List,
@@ -95,9 +107,17 @@ pub(crate) const REORG: Method<Reorg> = Method {
              from them, call setautomine or setblocktime, or restart or restore the node. One \
              that the mempool rejects is listed as dropped",
         ),
+        optional(
+            "address",
+            Kind::Text,
+            "The address that receives the block rewards (default on regtest: the faucet; \
+             required on other networks)",
+        ),
     ],
     description: "Quarry: replaces the last blocks with a competing branch that is one block \
-        longer (regtest only). Other transactions are mined again at the same heights.",
+        longer. The new blocks keep the timestamps, the bits and the other transactions of the old \
+        ones. It mines on one thread at full speed, and gives up after five minutes. A guest of a \
+        paced network cannot call it.",
     run: reorg,
 };
 
@@ -290,16 +310,37 @@ fn faucet_recipients(call: &Call<'_>) -> Result<Vec<PubkeyHash>, RpcError> {
 }
 
 fn reorg(call: &Call<'_>) -> RpcResult<Reorg> {
-    let (_, tools) = tools(call)?;
-    let depth = call.args.required_integer("depth")?;
+    let context = call.context;
+    let Some(miner) = &context.miner else {
+        return Err(RpcError::new(code::MISC_ERROR, "This method needs a running node"));
+    };
+    // At its permitted rate, a guest would never overtake the network.
+    if miner.guest().is_some() {
+        let message = "A guest of a paced network cannot replace its blocks; the network's \
+            operator can, with `quarry network reorg`";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let payout = match call.args.text("address") {
+        Some(address) => parse_address(call, address)?,
+        None if context.spec().is_regtest() => faucet_payout(),
+        None => {
+            let message = "address is required on networks other than regtest";
+            return Err(RpcError::invalid_parameter(message));
+        }
+    };
+    let depth = call.args.integer("depth")?;
     let changes = ReorgChanges {
         drop: txids(call, "drop")?,
         double_spend: txids(call, "double_spend")?,
         unconfirm: txids(call, "unconfirm")?,
     };
     let key_for =
-        |hash: &PubkeyHash| wallet_key(call.context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
-    let report = tools.reorg(depth, &changes, &key_for)?;
+        |hash: &PubkeyHash| wallet_key(context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
+    let tools = miner.regtest(&context.chain, &context.mempool);
+    let deadline = Instant::now() + REORG_TIME_LIMIT;
+    let report = until_cancelled(call, |cancel| {
+        tools.reorg(ReorgOptions { depth, payout, deadline, cancel }, &changes, &key_for)
+    })?;
 
     let block_id =
         |block: &quarry_miner::BlockId| BlockId { hash: block.hash, height: block.height };
@@ -350,6 +391,8 @@ impl From<RegtestError> for RpcError {
             | RegtestError::CannotReturn(_) => code::INVALID_PARAMETER,
             RegtestError::Database(_) => code::DATABASE_ERROR,
             RegtestError::Outpaced
+            | RegtestError::TimedOut { .. }
+            | RegtestError::Cancelled
             | RegtestError::NotMined { .. }
             | RegtestError::Generate(_)
             | RegtestError::Template(_) => code::MISC_ERROR,

@@ -21,14 +21,17 @@ use crate::results::{
 /// The parameters of [`reorg`], under their RPC names.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct ReorgParams<'a> {
-    /// The number of blocks to disconnect.
-    pub depth: NonZeroU32,
+    /// The number of blocks to disconnect. The default is the least that the transactions need.
+    pub depth: Option<NonZeroU32>,
     /// The transactions to leave out of both the new chain and the mempool.
     pub drop: &'a [Txid],
     /// The transactions to replace with conflicting ones.
     pub double_spend: &'a [Txid],
     /// The transactions to return to the mempool.
     pub unconfirm: &'a [Txid],
+    /// The address that receives the block rewards. Only regtest has a default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<&'a str>,
 }
 
 /// Pays `amount` to `address`, and confirms the payment. Only on regtest.
@@ -72,7 +75,7 @@ pub fn getminingstatus() -> Request<GetMiningStatus> {
     Request::new(&GETMININGSTATUS, json!([]))
 }
 
-/// Replaces the latest blocks with a longer branch. Only on regtest.
+/// Replaces the latest blocks with a longer branch.
 pub fn reorg(params: ReorgParams<'_>) -> Request<Reorg> {
     Request::new(&REORG, json!(params))
 }

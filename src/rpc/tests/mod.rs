@@ -23,7 +23,7 @@ use quarry_chain::testing::TestChain;
 use quarry_core::consensus::ChainSpec;
 use quarry_http::testing::{Response, exchange};
 use quarry_mempool::testing::Running;
-use quarry_miner::{MinerConfig, MinerTask};
+use quarry_miner::{GuestMining, MinerConfig, MinerTask};
 use quarry_wallet::Wallet;
 use quarry_wallet::service::WalletService;
 use serde_json::{Value, json};
@@ -58,17 +58,23 @@ impl Node {
     }
 
     pub(crate) fn without_wallet() -> Self {
-        Self::start(TestChain::new(), Vec::new(), false)
+        Self::start(TestChain::new(), Vec::new(), None)
     }
 
     /// A node without a wallet that accepts these RPC users.
     pub(crate) fn with_users(users: Vec<RpcUser>) -> Self {
-        Self::start(TestChain::new(), users, false)
+        Self::start(TestChain::new(), users, None)
     }
 
     /// A node on the real regtest chain, with a default wallet and a paused miner.
     pub(crate) fn regtest() -> Self {
-        let node = Self::start(TestChain::with_spec(ChainSpec::regtest()), Vec::new(), true);
+        Self::with_miner(ChainSpec::regtest(), None)
+    }
+
+    /// A node with a default wallet and a paused miner, which may be a guest's.
+    pub(crate) fn with_miner(spec: ChainSpec, guest: Option<GuestMining>) -> Self {
+        let miner = MinerConfig { enabled: false, guest, ..quarry_miner::testing::paid(1) };
+        let node = Self::start(TestChain::with_spec(spec), Vec::new(), Some(miner));
         Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
         node
     }
@@ -82,22 +88,21 @@ impl Node {
             target_spacing: 1,
             ..ChainSpec::regtest()
         };
-        let node = Self::start(TestChain::with_spec(spec), Vec::new(), false);
+        let node = Self::start(TestChain::with_spec(spec), Vec::new(), None);
         Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
         node
     }
 
-    fn start(chain: TestChain, users: Vec<RpcUser>, has_miner: bool) -> Self {
+    fn start(chain: TestChain, users: Vec<RpcUser>, miner: Option<MinerConfig>) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
-        let start_miner = || {
-            let config = MinerConfig { enabled: false, ..quarry_miner::testing::paid(1) };
+        let start_miner = |config| {
             let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
             quarry_miner::spawn(config, handle, mempool, chain.as_clock())
                 .expect("the miner starts")
         };
-        let (miner, miner_task) = has_miner.then(start_miner).unzip();
+        let (miner, miner_task) = miner.map(start_miner).unzip();
         let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
         let stop = CancellationToken::new();
         let context = Arc::new(RpcContext {

@@ -185,6 +185,7 @@ impl LiveNetwork for Simulation {
                 .collect();
             Status {
                 dashboard: dashboard.to_owned(),
+                connect_url: None,
                 ready: observed.started,
                 attached: false,
                 chain: self.config.chain.name.clone(),

@@ -45,11 +45,12 @@ macro_rules! define_action {
 }
 
 /// The actions and keys that scenario files cannot use. These actions control the lab that plays the
-/// scenario, and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a
+/// scenario. A scenario gives a node coins with a `fund` step, and causes a reorg with `cut` and `heal`,
+/// which the simulator can play too. Every other variant of [`Action`] is a
 /// valid step, with its fields as keys and its doc comments as their descriptions.
-pub(crate) const NOT_IN_SCENARIOS: [&str; 11] = [
+pub(crate) const NOT_IN_SCENARIOS: [&str; 12] = [
     "speed", "next", "restart", "lesson", "class", "student", "leave", "return", "down", "wait",
-    "cut.fund",
+    "reorg", "cut.fund",
 ];
 
 // The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
@@ -109,6 +110,9 @@ define_action!(
             #[serde(default = "one")]
             count: NonZeroU32,
         },
+        /// Has one node replace the last blocks with a longer branch, which keeps their timestamps and
+        /// transactions. Only real nodes can do this.
+        Reorg(Reorg),
         /// Pays from one node's default wallet to another's.
         Pay(Payment),
         /// Mines until the node's default wallet has a spendable block reward.
@@ -275,6 +279,20 @@ pub struct StudentChange {
     pub remove: bool,
 }
 
+/// A replacement of the last blocks.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Reorg {
+    /// The number of blocks to replace. The default is the least that `double_spend` needs, or else 1.
+    pub depth: Option<NonZeroU32>,
+    /// The txid of a transaction that the new branch makes invalid, or the label of an earlier payment.
+    /// If the node cannot sign for its inputs, it replaces the nearest ancestor that it can sign.
+    pub double_spend: Option<String>,
+    /// The node that mines the branch and gets its rewards. The default is the sender if a `pay` action
+    /// has made the payment, or else node 1.
+    pub node: Option<NodeRef>,
+}
+
 /// A payment between the default wallets of two nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -342,7 +360,7 @@ pub fn check_label(label: &str) -> Result<(), LabError> {
 pub struct Outcome {
     /// What happened, as one line for the user.
     pub done: String,
-    /// The txid of the payment that was made.
+    /// The txid of the payment that was made, or of the transaction with which a reorg spent coins again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub txid: Option<Txid>,
     /// The number of the node that was added.
@@ -420,6 +438,8 @@ mod tests {
             r#"{"action":"link","a":1,"b":2,"latency":"200ms","bandwidth":"unlimited"}"#,
             r#"{"action":"hash_rate","factor":2,"node":1}"#,
             r#"{"action":"mine","node":1,"count":3}"#,
+            r#"{"action":"reorg"}"#,
+            r#"{"action":"reorg","depth":6,"double_spend":"shop","node":"slate"}"#,
             r#"{"action":"speed","speed":0.5,"paused":true}"#,
         ] {
             let action: Action = serde_json::from_str(text).unwrap();
@@ -432,6 +452,7 @@ mod tests {
     fn unknown_keys_and_impossible_values_are_rejected() {
         for (text, cause) in [
             (r#"{"action":"speed","speed":0}"#, "from 0.001 to"),
+            (r#"{"action":"reorg","depth":0}"#, "expected a nonzero"),
             (r#"{"action":"heal","now":true}"#, "unknown field `now`"),
             (r#"{"action":"link","a":1,"b":2,"loss":1}"#, "unknown field `loss`"),
             (r#"{"action":"link","a":1,"b":2,"latency":"-1s"}"#, "invalid duration"),

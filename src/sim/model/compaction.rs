@@ -48,6 +48,7 @@ fn state_key(event: &Event) -> Option<StateKey> {
         Event::Lab { .. }
         | Event::Speed(_)
         | Event::Census(_)
+        | Event::Guests { .. }
         | Event::Partition { .. }
         | Event::Shares { .. }
         | Event::HashRate { .. }

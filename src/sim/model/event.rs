@@ -104,6 +104,12 @@ pub enum Event {
         /// Whether both nodes report the connection.
         connected: bool,
     },
+    /// The guest nodes of an attached lab have changed. These are the peers of its nodes that are not
+    /// among its nodes.
+    Guests {
+        /// The guest nodes that are connected now.
+        guests: Vec<GuestNode>,
+    },
     /// The network was partitioned or healed.
     Partition {
         /// The node numbers of each group. The array is empty if the network was healed.
@@ -162,6 +168,14 @@ pub enum Event {
         node: usize,
         /// Whether this node found the block.
         mined: bool,
+    },
+    /// While guest nodes were connected, a block has appeared that pays none of the lab's nodes.
+    /// A guest node has mined it, unless a `block_seen` record names one of the lab's nodes as its miner.
+    GuestBlock {
+        /// The block's hash.
+        hash: BlockHash,
+        /// The address that gets the block reward. It is null if the script has no address.
+        address: Option<String>,
     },
     /// The lab had blocks mined to give coins to the nodes, before a partition or for students. These
     /// blocks say nothing about the miners' hash rates.
@@ -358,6 +372,15 @@ pub enum Level {
     Info,
     /// The note reports a problem. A run lists these notes among its warnings.
     Warning,
+}
+
+/// A peer of the lab's nodes that the lab does not control.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct GuestNode {
+    /// The guest's peer ID.
+    pub peer: String,
+    /// The numbers of the nodes to which the guest is connected.
+    pub nodes: Vec<usize>,
 }
 
 /// A transaction output.

@@ -18,6 +18,9 @@ use super::observed::ObservedNode;
 pub struct Status {
     /// The URL of the dashboard, without the token.
     pub dashboard: String,
+    /// The URL of the page Connect behind the entrance of a Compose or Helm network. It is null for other
+    /// labs, and if Docker chooses the entrance's ports.
+    pub connect_url: Option<String>,
     /// Whether all nodes have been started and linked.
     pub ready: bool,
     /// Whether the lab is attached to nodes that it did not start.

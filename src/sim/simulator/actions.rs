@@ -78,6 +78,10 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         Action::Fund { node } => {
             mine(world, running_node(world, node)?, world.spec.wallet_maturity())
         }
+        Action::Reorg(_) => Err(LabError::invalid(
+            "only real nodes can replace blocks on demand; in a simulation, use `cut`, `mine` and \
+             `heal`, or start the network without --simulate",
+        )),
         Action::Pay(payment) => pay(world, payment),
         Action::Add {} => add(world),
         Action::Start { node } => start(world, node),

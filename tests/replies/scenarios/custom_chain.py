@@ -61,8 +61,9 @@ def regtest_only(node: Client) -> None:
         ["setautomine", True],
         ["setblocktime", 1],
         ["faucet", EXTERNAL],
-        ["reorg", 1],
     )
+    # On this chain, it needs an address for the rewards.
+    node.attempt("reorg", 1)
 
 
 def reorg_risks(node: Client) -> None:

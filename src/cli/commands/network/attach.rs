@@ -17,6 +17,7 @@ use crate::cli::args::network_run::Credentials;
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::published;
 use crate::cli::term::passphrase::rpc_password;
 
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
@@ -49,6 +50,7 @@ pub(super) fn run(context: &Context, args: &AttachArgs, caller: Option<Caller>) 
         // Regtest has no difficulty to pace, so its miners stay as they are unless a flag says so.
         paces_miners: scenario.is_some() || config.mining || config.block_time.is_some(),
         has_default_topology: flags.topology.is_none(),
+        connect_url: published::connect_page(),
         ..for_scenario(&args.targets, &args.credentials)?
     };
     let source = Source::Nodes(NodeSource::Attached(attachment));
@@ -73,6 +75,7 @@ pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> Cli
         is_scenario: true,
         paces_miners: true,
         has_default_topology: false,
+        connect_url: None,
     })
 }
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use quarry_lab::dashboard::Client;
 use quarry_lab::directory::Endpoint;
 use quarry_sim::error::LabError;
-use quarry_sim::model::action::{Action, LinkChange, Payment};
+use quarry_sim::model::action::{Action, LinkChange, Payment, Reorg};
 use quarry_sim::model::agreement::Wait;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::limits::check_action;
@@ -94,7 +94,10 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     })?;
     context.out.show(
         || json!(outcome),
-        || outcome.txid.map_or_else(|| outcome.done.clone(), |txid| txid.to_string()),
+        || match (&action, outcome.txid) {
+            (Action::Pay(_), Some(txid)) => txid.to_string(),
+            _ => outcome.done.clone(),
+        },
     )
 }
 
@@ -144,6 +147,11 @@ fn action(command: &NetworkCommand) -> Option<Action> {
         },
         NetworkCommand::Traffic { rate } => Action::Traffic { rate: *rate },
         NetworkCommand::Mine { node, count } => Action::Mine { node: node.clone(), count: *count },
+        NetworkCommand::Reorg { depth, double_spend, node } => Action::Reorg(Reorg {
+            depth: *depth,
+            double_spend: double_spend.clone(),
+            node: node.clone(),
+        }),
         NetworkCommand::Pay(pay) => Action::Pay(Payment {
             from: pay.from.clone(),
             to: pay.to.clone(),

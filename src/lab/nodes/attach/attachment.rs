@@ -23,4 +23,6 @@ pub struct Attachment {
     pub paces_miners: bool,
     /// Whether the topology follows the number of nodes, because the user has chosen none.
     pub has_default_topology: bool,
+    /// The URL of the page Connect of the network's published explorer, if it has one.
+    pub connect_url: Option<String>,
 }

@@ -203,6 +203,7 @@ impl AttachSupervisor {
                 return;
             }
             self.discovery.report(cluster, Level::Warning, result.unusable);
+            cluster.observer.connections.log_guests();
         }
     }
 

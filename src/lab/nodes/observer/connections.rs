@@ -1,10 +1,12 @@
-//! Logs a connection between two nodes once both of them report it.
+//! Logs a connection between two nodes once both of them report it, and the *guests*: the peers that
+//! are not the lab's nodes.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Mutex;
 
+use itertools::Itertools;
 use quarry_core::util::sync::lock;
-use quarry_sim::model::event::Event;
+use quarry_sim::model::event::{Event, GuestNode};
 use quarry_sim::model::log::Log;
 use quarry_sim::model::topology::edge;
 
@@ -18,11 +20,17 @@ pub(crate) struct Connections {
     /// The IDs of the peers that each node reports, by its own ID. An attached lab may find a peer
     /// long after it has connected.
     peers: Mutex<HashMap<String, HashSet<String>>>,
+    logged_guests: Mutex<Vec<GuestNode>>,
 }
 
 impl Connections {
     pub(super) fn new(log: Log) -> Self {
-        Self { log, numbers: Mutex::default(), peers: Mutex::default() }
+        Self {
+            log,
+            numbers: Mutex::default(),
+            peers: Mutex::default(),
+            logged_guests: Mutex::default(),
+        }
     }
 
     /// Records which node has this client's peer ID.
@@ -71,6 +79,31 @@ impl Connections {
         }
         for peer in peers {
             self.add_peer(client, peer);
+        }
+    }
+
+    /// Returns the connected guests, in the order of their peer IDs.
+    pub(super) fn guests(&self) -> Vec<GuestNode> {
+        let peers = lock(&self.peers);
+        let numbers = lock(&self.numbers);
+        let mut guests: BTreeMap<&String, Vec<usize>> = BTreeMap::new();
+        for (id, number) in numbers.iter().sorted_by_key(|(_, number)| **number) {
+            let reported = peers.get(id).into_iter().flatten();
+            for guest in reported.filter(|peer| !numbers.contains_key(*peer)) {
+                guests.entry(guest).or_default().push(*number);
+            }
+        }
+        guests.into_iter().map(|(peer, nodes)| GuestNode { peer: peer.clone(), nodes }).collect()
+    }
+
+    /// Logs the guests if they have changed. A node that the lab has not found yet looks like a guest,
+    /// so call this right after a search for nodes.
+    pub(crate) fn log_guests(&self) {
+        let guests = self.guests();
+        let mut logged = lock(&self.logged_guests);
+        if *logged != guests {
+            logged.clone_from(&guests);
+            self.log.push(Event::Guests { guests });
         }
     }
 

@@ -307,9 +307,25 @@ impl Observer {
                     payments.push(txid);
                 }
             }
+            let guest_block = self.guest_block(client, hash, &block);
             self.log.push_at(time, block_event(hash, &block, payments));
+            if let Some(event) = guest_block {
+                self.log.push_at(time, event);
+            }
             Ok(())
         })
+    }
+
+    /// Returns the event for a new block that looks like a guest's. Nodes do not report which peer has
+    /// sent a block, so its coinbase decides.
+    fn guest_block(&self, client: &NodeClient, hash: BlockHash, block: &GetBlock) -> Option<Event> {
+        if self.connections.guests().is_empty() {
+            return None;
+        }
+        let request = requests::getrawtransaction_in_block(*block.tx.first()?, Some(hash));
+        let coinbase = client.get(&request).ok()?;
+        let reward = self.outputs(&coinbase.decoded).into_iter().next()?;
+        reward.node.is_none().then_some(Event::GuestBlock { hash, address: reward.address })
     }
 
     /// Logs a transaction unless that has been done. Returns false for background traffic.

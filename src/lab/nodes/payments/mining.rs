@@ -57,8 +57,24 @@ impl<'a> Mining<'a> {
         Ok(self.cluster.config.chain.subsidy_at(height + 1))
     }
 
-    /// The action `mine`: mines `count` blocks to the node's wallet, and waits until the log shows
-    /// them.
+    /// The action `mine`: like [`Self::mine`], but also says how much the blocks have raised the
+    /// difficulty, which slows the miners down until it has fallen again.
+    pub(crate) fn mine_and_report(
+        &self,
+        client: &NodeClient,
+        count: u32,
+    ) -> Result<Outcome, LabError> {
+        let difficulty = || client.get(&requests::getmininginfo()).map(|info| info.next.difficulty);
+        let before = difficulty()?;
+        let mut outcome = self.mine(client, count)?;
+        let percent = (100.0 * (difficulty()? / before - 1.0)).round();
+        if percent >= 1.0 {
+            outcome.done = format!("{}; the difficulty rose by {percent} %", outcome.done);
+        }
+        Ok(outcome)
+    }
+
+    /// Mines `count` blocks to the node's wallet, and waits until the log shows them.
     pub(crate) fn mine(&self, client: &NodeClient, count: u32) -> Result<Outcome, LabError> {
         let node = client.number;
         let blocks_found =

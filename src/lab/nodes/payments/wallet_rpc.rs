@@ -17,8 +17,8 @@ use crate::nodes::cluster::Cluster;
 
 /// Maximum number of blocks that one action mines.
 const MAX_BLOCKS: u32 = 10_000;
-/// Timeout for mining them.
-const MINING_TIMEOUT: Duration = Duration::from_secs(600);
+/// Timeout for mining them, or the branch of a reorg.
+pub(super) const MINING_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns the first address of a node's default wallet, and creates the wallet if necessary.
 pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {

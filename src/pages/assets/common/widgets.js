@@ -98,7 +98,7 @@ export function actionForm(view, label, toAction, ...fields) {
  * @param {import("./dom.js").Props} props
  * @param {Limits} [limits]
  */
-function numberInput(props, { min = 0, max = Infinity, decimals = 8 } = {}) {
+export function numberInput(props, { min = 0, max = Infinity, decimals = 8 } = {}) {
   const range = max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`;
   const advice = `Enter a number ${range}, with ${decimals ? `at most ${decimals}` : "no"} decimals.`;
   /** @param {{target: HTMLInputElement}} event */

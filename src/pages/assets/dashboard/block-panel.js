@@ -83,6 +83,14 @@ function transactions(view, block) {
   return h("ul.rows", null, rows, more > 0 && h("li.muted", null, `and ${more} more`));
 }
 
+/** @param {View} view @param {Block} block */
+function finder(view, { miner, guest, t }) {
+  if (miner) return [nodeChip(view, miner), ` at ${clock(t)}`];
+  if (!guest) return "unknown";
+  const { address } = guest;
+  return ["a guest", address && [", for ", h("span.mono", { title: address }, abbreviate(address))]];
+}
+
 /** @param {View} view @param {string} hash */
 export function blockPanel(view, hash) {
   const { snapshot } = view;
@@ -108,10 +116,7 @@ export function blockPanel(view, hash) {
         explorerLink(view, host?.explorer, `block/${hash}`),
       ),
       facts([
-        [
-          "Found by",
-          block.miner ? [nodeChip(view, block.miner), ` at ${clock(block.t)}`] : "unknown",
-        ],
+        ["Found by", finder(view, block)],
         ["Followed by", `${followers.length} of ${count(snapshot.running.length, noun)}`],
         [
           "Parent",

@@ -81,17 +81,36 @@ function lessonControls(view) {
   ];
 }
 
+/**
+ * Links to the explorer's page Connect: the published one if there is one, or else the first node's.
+ * @param {import("../model/view.js").View} view
+ */
+function connectLink(view) {
+  const { model, snapshot } = view;
+  // The network of a lesson or a class is not for other programs.
+  if (view.hasLesson || snapshot.class) return null;
+  const status = /** @type {import("../model/records.js").StatusResponse | undefined} */ (
+    model.lab?.attached ? view.queries.get("status", model.lab.started_at).value : undefined
+  );
+  const explorer = snapshot.running[0]?.explorer;
+  const href = status?.connect_url ?? (explorer && `${explorer}connect`);
+  const title = "How nodes, wallets and other programs reach this network";
+  return href && h("a.button.connect", { href, title, target: "_blank", rel: "noreferrer" }, "Connect ↗");
+}
+
 /** @param {import("../model/view.js").View} view */
 export function header(view) {
   const { lab, pace: time } = view.model;
-  const { mining, nodes, census } = view.snapshot;
+  const { mining, nodes, census, guests } = view.snapshot;
   let pace = "blocks on request";
   if (lab?.block_time)
     pace = mining ? `a block every ${duration(lab.block_time)}` : "mining paused";
   const lost = nodes.reduce((sum, node) => sum + (node.state === "up" ? 0 : node.share), 0);
   if (lab?.block_time && mining && lost > (census ? 0.001 : 0))
     pace = `${percent(lost)} of the hash rate is down`;
-  const parameters = lab ? `${count(census?.nodes ?? nodes.length, "node")} · ${pace}` : "";
+  const size = count(census?.nodes ?? nodes.length, "node");
+  const company = guests.length ? ` and ${count(guests.length, "guest")}` : "";
+  const parameters = lab ? `${size}${company} · ${pace}` : "";
   const { classroom, isSaved } = view;
   const className = classroom.status?.name !== "default" && classroom.status?.name;
   const isLive = view.connection === "live" && !isSaved;
@@ -139,6 +158,7 @@ export function header(view) {
         lessonControls(view),
       ),
     view.hasLesson && viewButton(view),
+    isLive && connectLink(view),
     isLive &&
       h(
         "a.button.save",

@@ -215,11 +215,12 @@ function counted({ snapshot, model }, census, tip) {
     (own) => snapshot.best.has(own) || snapshot.contains(own, tip),
   );
   const all = count(running, running < nodes ? "running node" : "node");
+  const finder = model.finder(tip);
   const some = agreeing < running ? `${agreeing.toLocaleString("en")} of` : "All";
   return {
     state: agreeing < running ? "waiting" : "agreed",
     title: `${some} ${all} are on one chain.`,
-    reason: `${tip.miner ? `${model.name(tip.miner)} found block` : "The latest block is"} ${tip.height}.${absences(snapshot)}`,
+    reason: `${finder ? `${finder} found block` : "The latest block is"} ${tip.height}.${absences(snapshot)}`,
   };
 }
 
@@ -297,9 +298,8 @@ function progress(view, tip) {
   if (present.length < running.length) kind = " connected";
   const all =
     present.length === 1 ? `${present[0].name} is` : `All ${present.length}${kind} nodes are`;
-  const found = tip.miner
-    ? `${model.name(tip.miner)} found block ${tip.height}`
-    : `The latest block is ${tip.height}`;
+  const finder = model.finder(tip);
+  const found = finder ? `${finder} found block ${tip.height}` : `The latest block is ${tip.height}`;
   return (
     recentReorg(view) ?? {
       state: "agreed",

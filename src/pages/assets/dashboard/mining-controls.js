@@ -1,7 +1,46 @@
-// The forms that change the hash rate and mine blocks on request.
+// The forms that change the hash rate, mine blocks and replace blocks on request.
 
 import { h } from "../common/dom.js";
-import { actionForm, nodeField, numberField } from "../common/widgets.js";
+import { actionForm, nodeField, numberField, numberInput } from "../common/widgets.js";
+
+/** @param {import("../model/view.js").View} view */
+function reorgForm(view) {
+  const nodes = view.snapshot.nodes.map(({ node, name }) =>
+    h("option", { key: node, value: node }, name),
+  );
+  const depth = numberInput({ name: "depth", placeholder: "least" }, { min: 1, decimals: 0 });
+  const txid = h("input.txid", { name: "txid", placeholder: "optional", autocomplete: "off" });
+  const form = actionForm(
+    view,
+    "Replace",
+    (values) => ({
+      action: "reorg",
+      depth: Number(values.depth) || undefined,
+      double_spend: values.txid.trim() || undefined,
+      node: Number(values.node) || undefined,
+    }),
+    h("label", null, "Depth", depth),
+    h("label", null, "Txid to double-spend", txid),
+    h(
+      "label",
+      null,
+      "Mined by",
+      h(
+        "select",
+        { name: "node", "aria-label": "Mined by" },
+        h("option", { value: "" }, "Default"),
+        nodes,
+      ),
+    ),
+  );
+  return h(
+    "section",
+    null,
+    h("h3", null, "Cause a reorg"),
+    h("p.muted", null, "A longer branch replaces the last blocks."),
+    form,
+  );
+}
 
 /** @param {import("../model/view.js").View} view */
 export function miningControls(view) {
@@ -57,5 +96,6 @@ export function miningControls(view) {
       h("p.muted", null, "The node builds on its own tip."),
       mine,
     ),
+    view.offersReorg && reorgForm(view),
   );
 }

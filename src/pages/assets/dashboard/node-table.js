@@ -1,12 +1,45 @@
-// The table of all nodes.
+// The table of all nodes, and of their guests.
 
 import { h } from "../common/dom.js";
 import { conditionBadge, stateBadge, tipOpener } from "./node-panel.js";
 import { minedBlocks } from "../model/statistics.js";
 import { nodeChip, table } from "../common/widgets.js";
-import { holdings, percent } from "../common/words.js";
+import { count, holdings, percent } from "../common/words.js";
 
 /** @typedef {import("../model/view.js").View} View */
+
+/** All peer IDs begin alike, so a guest is named by this many of the last characters, as in logs. */
+const PEER_ID_CHARACTERS = 6;
+
+/**
+ * Lists the peers that are not the lab's nodes. The lab cannot tell which of them found a block.
+ * @param {View} view
+ */
+function guestList(view) {
+  const { guests } = view.snapshot;
+  const found = minedBlocks(view.snapshot).filter((block) => block.guest).length;
+  if (!guests.length && !found) return null;
+  const rows = guests.map(({ peer, nodes }) =>
+    h(
+      "li",
+      { key: peer },
+      h("span.mono", { title: peer }, `…${peer.slice(-PEER_ID_CHARACTERS)}`),
+      h(
+        "span.chips",
+        null,
+        h("span.muted", null, "connected to"),
+        nodes.map((node) => nodeChip(view, node)),
+      ),
+    ),
+  );
+  return h(
+    "section.guests",
+    null,
+    h("h3", null, count(guests.length, "guest")),
+    h("p.muted", null, `The lab does not control guests. They have found ${count(found, "block")}.`),
+    h("ul.rows", null, rows),
+  );
+}
 
 /** @param {View} view */
 export function nodeTable(view) {
@@ -55,5 +88,5 @@ export function nodeTable(view) {
     ...(hasBalances ? ["Balance"] : []),
     ...(hasVersions ? ["Version"] : []),
   ];
-  return table("table", titles, rows);
+  return [table("table", titles, rows), guestList(view)];
 }

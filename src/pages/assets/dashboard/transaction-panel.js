@@ -3,14 +3,14 @@
 import { h } from "../common/dom.js";
 import { entry } from "../model/model.js";
 import { transactionForms } from "./transaction-forms.js";
-import { empty, nodeChip } from "../common/widgets.js";
+import { actionButton, empty, nodeChip } from "../common/widgets.js";
 import { abbreviate, coins, count } from "../common/words.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
  * @typedef {import("../model/model.js").Transaction} Transaction
  * @typedef {{state: "confirmed" | "mempool" | "rejected" | "replaced" | "unknown" | "down",
- *   node: number, height?: number, confirmations?: number}} Standing
+ *   node: number, height?: number, confirmations?: number, hasLostAncestor?: boolean}} Standing
  */
 
 const MAX_CHIPS = 8;
@@ -25,6 +25,8 @@ const ORDER = ["confirmed", "mempool", "rejected", "replaced", "unknown", "down"
  */
 export function standings({ snapshot, model, t }, tx) {
   const rivals = model.rivals(tx);
+  /** Only a transaction that a node lacks needs them. @type {Transaction[] | undefined} */
+  let ancestorRivals;
   return snapshot.nodes.map(({ node, state, tip }) => {
     if (state !== "up" || !tip) return { node, state: "down" };
     /** @param {Transaction} candidate */
@@ -42,6 +44,8 @@ export function standings({ snapshot, model, t }, tx) {
     /** @param {Transaction} candidate */
     const isWaiting = (candidate) => candidate.mempool.get(node)?.at(t) === "added";
     if (isWaiting(tx)) return { node, state: "mempool" };
+    ancestorRivals ??= model.ancestors(tx).flatMap((ancestor) => model.rivals(ancestor));
+    if (ancestorRivals.some(confirming)) return { node, state: "rejected", hasLostAncestor: true };
     const hadIt = tx.mempool.get(node)?.at(t) !== undefined;
     return { node, state: hadIt && rivals.some(isWaiting) ? "replaced" : "unknown" };
   });
@@ -88,7 +92,7 @@ function standingRows(view, all) {
     const text = {
       confirmed: `${where}, ${count(standing.confirmations ?? 1, "confirmation")}`,
       mempool: "In the mempool",
-      rejected: "Invalid: its rival is confirmed",
+      rejected: `Invalid: ${standing.hasLostAncestor ? "an ancestor’s" : "its"} rival is confirmed`,
       replaced: "Replaced in the mempool",
       unknown: "Does not have it",
       down: "Down",
@@ -124,6 +128,13 @@ export function describe({ model }, { payment, outputs }) {
   return parts.join(", ") + (outputs.length > 2 ? ", …" : "");
 }
 
+/** @param {View} view @param {string} txid @param {Standing[]} all */
+function reorgButton(view, txid, all) {
+  const isValid = all.some(({ state }) => state === "confirmed" || state === "mempool");
+  const action = { action: "reorg", double_spend: txid };
+  return view.offersReorg && isValid && actionButton(view, "Double-spend by a reorg", action);
+}
+
 /** @param {View} view @param {Transaction} tx @param {boolean} hasRivals */
 function card(view, tx, hasRivals) {
   const all = standings(view, tx);
@@ -150,6 +161,7 @@ function card(view, tx, hasRivals) {
       h("span.mono", { title: tx.txid }, abbreviate(tx.txid)),
     ),
     standingRows(view, all),
+    reorgButton(view, tx.txid, all),
   );
 }
 
@@ -178,6 +190,7 @@ function queried(view, txid) {
       h("span.mono", null, txid),
     ),
     standingRows(view, all),
+    reorgButton(view, txid, all),
   );
 }
 

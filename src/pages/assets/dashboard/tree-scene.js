@@ -85,7 +85,8 @@ export function treeScene(view) {
     keep: landmarks(view).flatMap((block) => block?.hash ?? []),
     look(block) {
       const state = snapshot.stateOf(block);
-      const miner = block.miner ? model.name(block.miner) : undefined;
+      const miner = block.guest ? "a guest" : model.finder(block);
+      const origin = block.guest ? "guest" : block.height ? undefined : "genesis";
       const payments = block.payments.flatMap((txid) => model.transactions.get(txid)?.name ?? []);
       return {
         state,
@@ -98,7 +99,7 @@ export function treeScene(view) {
           .filter(Boolean)
           .join(", "),
         color: model.color(block.miner),
-        tag: block.miner ? model.label(block.miner) : block.height ? undefined : "genesis",
+        tag: block.miner ? model.label(block.miner) : origin,
         badge: payments.length > 1 ? `${payments.length} txs` : payments[0],
       };
     },

@@ -9,7 +9,8 @@ import { History } from "./history.js";
  * @property {string} parent
  * @property {number} height
  * @property {number} t When the block was found, or else when the lab first knew of it.
- * @property {number | null} miner Null for stored history and submitted blocks.
+ * @property {number | null} miner Null for stored history, submitted blocks and guests' blocks.
+ * @property {{address: string | null} | null} guest Present if a guest node found the block.
  * @property {number[]} seen When each node first had the block, by node number.
  * @property {number} transactions
  * @property {number} size
@@ -102,6 +103,8 @@ export class Model {
   transactions = new Map();
   /** The hashes of the blocks that were mined to give nodes coins. @type {Set<string>} */
   funding = new Set();
+  /** The peers that are not the lab's nodes. @type {History<import("./records.js").Guest[]>} */
+  guests = new History();
   /** @type {History<number[][]>} */
   partition = new History();
   /** @type {History<import("./records.js").SharesRecord>} */
@@ -187,6 +190,15 @@ export class Model {
   }
 
   /**
+   * Names the miner of a block, if it is known, as the subject of a sentence.
+   * @param {Block} block
+   */
+  finder({ miner, guest }) {
+    if (miner) return this.name(miner);
+    return guest ? "A guest" : undefined;
+  }
+
+  /**
    * Returns a name for a small space. In a large simulation, a name that ends in a serial number
    * would be cut, and gives way to the node's number.
    * @param {number} node
@@ -210,6 +222,19 @@ export class Model {
   rivals(tx) {
     const spenders = new Set(tx.inputs.flatMap((input) => [...(this.#spenders.get(input) ?? [])]));
     return [...spenders].filter((other) => other !== tx);
+  }
+
+  /**
+   * Returns the known transactions from which `tx` spends, directly or through others.
+   * @param {Transaction} tx
+   */
+  ancestors(tx) {
+    const family = new Set([tx]);
+    // The loop also visits the members that it adds.
+    for (const { inputs } of family) {
+      for (const input of inputs) family.add(this.transactions.get(input.split(":")[0]) ?? tx);
+    }
+    return [...family].slice(1);
   }
 
   /**
@@ -277,6 +302,14 @@ export class Model {
       case "connection":
         this.#link(record).connected.set(t, record.connected);
         break;
+      case "guests":
+        this.guests.set(t, record.guests);
+        break;
+      case "guest_block": {
+        const block = this.blocks.get(record.hash);
+        if (block && !block.miner) block.guest = { address: record.address };
+        break;
+      }
       case "partition":
         this.partition.set(t, record.groups);
         break;
@@ -344,7 +377,7 @@ export class Model {
         if (!block) break;
         block.seen[record.node] ??= t;
         block.t = Math.min(block.t, t);
-        if (record.mined) block.miner = record.node;
+        if (record.mined) Object.assign(block, { miner: record.node, guest: null });
         break;
       }
       case "tip":
@@ -396,6 +429,7 @@ export class Model {
       height,
       t,
       miner: null,
+      guest: null,
       seen: [],
       transactions: 0,
       size: 0,

@@ -13,6 +13,7 @@
  *   DiagnosisRecord
  * @typedef {{type: "link", a: number, b: number, latency_ms: number, jitter_ms: number,
  *   bandwidth: number | null, up: boolean}} LinkRecord
+ * @typedef {{peer: string, nodes: number[]}} Guest
  * @typedef {{type: "shares", shares: number[], mining: boolean}} SharesRecord
  * @typedef {{type: "speed", speed: number, paused: boolean}} SpeedRecord
  * @typedef {{type: "census", nodes: number, running: number, links: number, tip_count: number,
@@ -59,6 +60,7 @@
  *   | {type: "attackers", nodes: number[]}
  *   | {type: "clock"} | {type: "truncated"} | {type: "started"}
  *   | {type: "connection", a: number, b: number, connected: boolean}
+ *   | {type: "guests", guests: Guest[]} | {type: "guest_block", hash: string, address: string | null}
  *   | {type: "partition", groups: number[][]}
  *   | {type: "traffic", rate: number}
  *   | {type: "hash_rate", factor: number} | {type: "difficulty", work: number}
@@ -78,6 +80,7 @@
  * @typedef {{outputs: Output[], nodes: {node: number, state: "confirmed" | "mempool" | "unknown" |
  *   "down",
  *   block: string | null, confirmations: number}[]}} TransactionResponse
+ * @typedef {{connect_url: string | null}} StatusResponse
  * @typedef {{done: string, txid?: string}} ActionResponse
  * @typedef {{name: string, node: number | null, online: boolean, mining: boolean,
  *   may_mine: boolean, fast: boolean, away: boolean, released: boolean, blocks: number,

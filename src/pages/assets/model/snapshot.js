@@ -67,6 +67,7 @@ export class Snapshot {
         ? model.blocks
         : new Map([...model.blocks].filter(([, block]) => block.t <= t));
     this.groups = model.sides(t);
+    this.guests = model.guests.at(t) ?? [];
     /** Present if the lab has a class. */
     this.class = model.class.at(t);
     this.attackers = model.attackers.at(t) ?? [];

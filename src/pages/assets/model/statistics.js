@@ -9,12 +9,13 @@
 const PROPAGATION_BLOCKS = 100;
 
 /**
- * Returns the blocks that the nodes found during the run, oldest first.
+ * Returns the blocks that the nodes and their guests found during the run, oldest first.
  * @param {Snapshot} snapshot
  */
 export function minedBlocks({ blocks, model }) {
   return [...blocks.values()].filter(
-    (block) => block.miner && block.t >= model.started && !model.funding.has(block.hash),
+    (block) =>
+      (block.miner || block.guest) && block.t >= model.started && !model.funding.has(block.hash),
   );
 }
 
@@ -63,7 +64,8 @@ export function propagationDelays({ model, t }, mined) {
     const wasWithheld =
       model.attackers.at(block.t)?.includes(miner) ||
       model.nodes.get(miner)?.student.at(block.t)?.away;
-    if (wasWithheld) continue;
+    // The lab does not see when a guest finds its block.
+    if (wasWithheld || block.guest) continue;
     const period = partition.indexAt(block.t);
     for (const [node, { record, student }] of model.nodes) {
       const seen = block.seen[node];

@@ -23,6 +23,8 @@ const MAX_EVENTS = 8000;
 const MERGE_DEPTH = 40;
 /** What several students do within this time of each other is one event. */
 const CROWD_SECONDS = 5;
+/** Stands for any guest among the nodes of an event. The lab's nodes are numbered from 1. */
+const GUEST = 0;
 
 const CLASS_SETTINGS = /** @type {const} */ ([
   ["locked", "Students can join again.", "Joining was locked."],
@@ -185,6 +187,16 @@ export class Story {
       case "block_seen":
         if (record.mined) this.#found(t, record.node, record.hash);
         break;
+      case "guest_block":
+        this.#found(t, GUEST, record.hash);
+        break;
+      case "guests": {
+        const before = model.guests.values.at(-2)?.length ?? 0;
+        const now = record.guests.length;
+        if (now !== before)
+          this.#add(t, "info", `The network has ${now ? count(now, "guest") : "no guests"} now.`);
+        break;
+      }
       case "reorg": {
         const event = this.#merge(t, "reorg", `reorg ${record.old_tip}`, 10, record.node);
         const blocks = count(record.disconnected, "block");
@@ -271,7 +283,7 @@ export class Story {
       : this.#merge(t, "block", `mined ${node}`, 0.1, node);
     const what = event.nodes.length > 1 ? `${event.nodes.length} blocks, up to` : "block";
     const including = payments.length ? `, which includes ${list(payments)}` : "";
-    event.text = `${this.model.name(node)} found ${what} ${block.height}${including}.`;
+    event.text = `${this.model.finder(block)} found ${what} ${block.height}${including}.`;
     event.subject = { kind: "block", id: hash };
     if (payments.length) event.nodes = [node];
   }

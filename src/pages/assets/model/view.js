@@ -32,6 +32,7 @@ const WAITS = {
   link: "the nodes to change their connection",
   mine: "the node to find a block",
   pay: "the sender to have the coins, and to sign",
+  reorg: "the node to mine the new branch, and for the others to follow it",
   start: "the node to start and to sync",
   stop: "the node to shut down",
   tamper: "the node to check the falsified copy",
@@ -97,6 +98,11 @@ export class View {
 
   get isLessonView() {
     return this.hasLesson && !this.prefersDashboard;
+  }
+
+  /** A simulation has no reorg on demand, and a lesson causes its reorgs in its own way. */
+  get offersReorg() {
+    return this.hasAccess && !this.model.pace && !this.model.isInLesson;
   }
 
   get canControl() {

@@ -6,5 +6,6 @@ mod mining;
 mod proofs;
 mod queries;
 mod regtest;
+mod reorg_on_demand;
 mod reorgs;
 mod template;

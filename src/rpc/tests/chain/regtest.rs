@@ -208,6 +208,27 @@ fn foreign_transaction_is_double_spent_through_its_faucet_payment() {
 }
 
 #[test]
+fn reorg_without_a_depth_takes_the_least_that_its_transactions_need() {
+    let node = Node::regtest();
+    let depth =
+        |params: Value| call(&node, "reorg", params)["disconnected"].as_array().unwrap().len();
+    let [older, newer] = [fund(&node), fund(&node)];
+    let joined = pay(2, &[older, newer].map(first_output), &[(3, 2 * COIN)]);
+    send(&node, &joined);
+    mine(&node, 2);
+    // Both faucet payments are parents, and the later one needs the smaller depth.
+    assert_eq!(depth(json!({ "double_spend": [joined.txid()] })), 3);
+    assert_eq!([older, newer].map(|txid| height_of(&node, txid)), [Some(101), None]);
+    assert_eq!(balance(&node, 3), 0);
+
+    let pending = spend(&node, fund(&node)).txid();
+    assert_eq!(depth(json!({ "double_spend": [pending] })), 1);
+    assert!(!node.context.mempool.contains_blocking(pending).unwrap());
+    assert_eq!(depth(json!({})), 1);
+    assert_eq!(depth(json!({ "drop": [older] })), 8);
+}
+
+#[test]
 fn impossible_reorg_changes_nothing() {
     let node = Node::regtest();
     let block = node.chain.extend(1).remove(0);
