@@ -37,6 +37,20 @@ test("confirmed version stands for a payment whose fee was raised too late", () 
   assert.deepEqual(texts(transactionPanel(view, "first"), ".badge"), ["✓ Confirmed", "Replaced"]);
 });
 
+test("payment is lost once a rival of its ancestor is confirmed", () => {
+  const log = spendTwice({});
+  const outputs = [{ node: 3, amount: "1.0" }];
+  log.add("transaction", { txid: "child", inputs: ["first:0"], outputs });
+  log.add("transaction", { txid: "grandchild", inputs: ["child:0"], outputs });
+  log.mine("b1", "b0", 1, log.nodes, { payments: ["first", "child", "grandchild"] });
+  const shown = (selector) => texts(transactionPanel(log.view(), "grandchild"), selector);
+  assert.deepEqual(shown(".button"), ["Double-spend by a reorg"]);
+
+  log.mine("c1", "b0", 1, [], { payments: ["second"] });
+  log.mine("c2", "c1", 1, log.nodes);
+  assert.deepEqual([shown(".badge"), shown(".button")], [["✕ Lost"], []]);
+});
+
 test("another recipient or amount is a double spend", () => {
   for (const log of [spendTwice({ to: 3 }), spendTwice({ amount: "0.5" })]) {
     assert.match(sentences(log).join(), /Double spend/);

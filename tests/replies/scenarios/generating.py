@@ -107,6 +107,7 @@ def reorgs(session: Session, node: Client, coin: Coin, height: int) -> None:
     reorg(2, [parent.txid], [], [])
 
     reorg(1, double_spend=[confirmed_payment()])
+    reorg(double_spend=[confirmed_payment()], address=EXTERNAL)
     reorg(1, unconfirm=[confirmed_payment()])
     dropped = confirmed_payment()
     reorg(1, drop=[dropped])

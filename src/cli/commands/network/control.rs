@@ -13,7 +13,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry_lab::dashboard::Client;
-use quarry_lab::directory::Endpoint;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Action, LinkChange, Payment, Reorg};
 use quarry_sim::model::agreement::Wait;
@@ -21,18 +20,17 @@ use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::limits::check_action;
 use quarry_sim::model::names::resolve;
 use quarry_sim::model::replay::is_replay;
-use quarry_sim::model::status::Status;
 use quarry_sim::model::values::NodeRef;
 use serde_json::json;
 
+use super::explain;
 use super::save::write_output_file;
-use super::{explain, table};
+use super::table::{ClassSecret, format_status};
 use crate::cli::args::NetworkCommand;
 use crate::cli::args::network::SpeedChange;
 use crate::cli::args::network_run::Credentials;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::published;
 use crate::cli::term::progress;
 
 /// How long `down` and `restart` wait for the lab to exit. The lab kills its nodes sooner.
@@ -112,7 +110,7 @@ fn show(context: &Context, client: &Client, command: &NetworkCommand) -> CliResu
         return write_output_file(context, file, &client.replay().map_err(explain)?, is_replay);
     }
     let status = client.status().map_err(explain)?;
-    context.out.line(format_status(context, &client.endpoint, &status))
+    context.out.line(format_status(context, &client.endpoint, &status, ClassSecret::of_status()))
 }
 
 /// Returns the action that a subcommand sends, if it sends one.
@@ -171,27 +169,6 @@ fn action(command: &NetworkCommand) -> Option<Action> {
         NetworkCommand::Down => Action::Down {},
         _ => return None,
     })
-}
-
-/// Formats the table of the nodes and the dashboard's URL.
-pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Status) -> String {
-    let json = || {
-        let mut json = json!(status);
-        json["control_url"] = endpoint.control_url().into();
-        json["share_url"] = endpoint.share_url().into();
-        json
-    };
-    let text = || {
-        let groups = table::census(status).map(|table| format!("{table}\n")).unwrap_or_default();
-        let nodes = table::nodes(&status.nodes);
-        let summary = table::summary(status);
-        let conditions = table::conditions(status);
-        let url = published::url(&endpoint.control_url());
-        let share: String =
-            table::share_lines(endpoint, status).map(|line| format!("\n{line}")).collect();
-        format!("{groups}{nodes}\n{summary}{conditions}\nDashboard: {url}{share}")
-    };
-    context.out.format(json, text)
 }
 
 /// Waits for the lab that replaces a restarted one. The old one accepts no more requests.

@@ -185,7 +185,9 @@ export class Story {
         );
         break;
       case "block_seen":
-        if (record.mined) this.#found(t, record.node, record.hash);
+        if (!record.mined) break;
+        this.#retractGuestBlock(record.hash);
+        this.#found(t, record.node, record.hash);
         break;
       case "guest_block":
         this.#found(t, GUEST, record.hash);
@@ -286,6 +288,18 @@ export class Story {
     event.text = `${this.model.finder(block)} found ${what} ${block.height}${including}.`;
     event.subject = { kind: "block", id: hash };
     if (payments.length) event.nodes = [node];
+  }
+
+  /**
+   * A block that a node mines to a foreign address looks like a guest's until that node reports it.
+   * @param {string} hash
+   */
+  #retractGuestBlock(hash) {
+    if (!this.model.guests.latest) return;
+    const index = this.events.findLastIndex(
+      ({ nodes, subject }) => subject?.id === hash && nodes.length === 1 && nodes[0] === GUEST,
+    );
+    if (index >= 0) this.events.splice(index, 1);
   }
 
   /** @param {number[]} nodes */
