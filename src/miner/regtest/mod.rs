@@ -95,8 +95,8 @@ pub enum RegtestError {
     #[error("other miners keep extending the chain; pause them and try again")]
     Outpaced,
     #[error(
-        "the reorg has run out of time after {mined} of at least {needed} blocks, and the old branch \
-         stays active; use a smaller depth"
+        "the reorg has run out of time after {mined} of at least {needed} blocks, and the old \
+         branch stays active; use a smaller depth"
     )]
     TimedOut { mined: usize, needed: usize },
     #[error("the reorg was cancelled, and the old branch stays active")]

@@ -69,7 +69,8 @@ pub(crate) fn reorg(
         }
     }
     Err(LabError::NotConverged(format!(
-        "the other miners have overtaken the new branch {MAX_ATTEMPTS} times; pause mining, and try again"
+        "the other miners have overtaken the new branch {MAX_ATTEMPTS} times; pause mining, and \
+         try again"
     )))
 }
 
@@ -80,7 +81,8 @@ fn find_target(name: &str, history: &Mutex<History>) -> Result<(Txid, usize), La
     }
     let txid = clean(name).parse().map_err(|_| {
         LabError::invalid(format!(
-            "cannot double-spend {:?}: expected a txid of 64 hexadecimal digits, or the label of a payment",
+            "cannot double-spend {:?}: expected a txid of 64 hexadecimal digits, or the label of a \
+             payment",
             excerpt(name)
         ))
     })?;

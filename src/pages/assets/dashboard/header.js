@@ -95,7 +95,8 @@ function connectLink(view) {
   const explorer = snapshot.running[0]?.explorer;
   const href = status?.connect_url ?? (explorer && `${explorer}connect`);
   const title = "How nodes, wallets and other programs reach this network";
-  return href && h("a.button.connect", { href, title, target: "_blank", rel: "noreferrer" }, "Connect ↗");
+  const attributes = { href, title, target: "_blank", rel: "noreferrer" };
+  return href && h("a.button.connect", attributes, "Connect ↗");
 }
 
 /** @param {import("../model/view.js").View} view */

@@ -12,7 +12,7 @@ import { count, holdings, percent } from "../common/words.js";
 const PEER_ID_CHARACTERS = 6;
 
 /**
- * Lists the peers that are not the lab's nodes. The lab cannot tell which of them found a block.
+ * Lists the peers that are not the lab's nodes. The lab does not know which of them found a block.
  * @param {View} view
  */
 function guestList(view) {
@@ -36,7 +36,7 @@ function guestList(view) {
     "section.guests",
     null,
     h("h3", null, count(guests.length, "guest")),
-    h("p.muted", null, `The lab does not control guests. They have found ${count(found, "block")}.`),
+    h("p.muted", null, `Guests are outside the lab. They have found ${count(found, "block")}.`),
     h("ul.rows", null, rows),
   );
 }
