@@ -74,7 +74,7 @@ def test_reorg_from_the_form_keeps_a_payment_and_from_its_panel_takes_it_back(pa
 def test_dashboard_links_to_the_page_connect(page, lab):
     visit(page, lab.url)
     with page.expect_popup() as popup:
-        page.get_by_role("link", name="Connect").click()
+        page.get_by_role("link", name="How to connect").click()
     expect(popup.value.get_by_role("heading", level=1)).to_contain_text("Connect")
 
 

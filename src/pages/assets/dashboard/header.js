@@ -96,7 +96,7 @@ function connectLink(view) {
   const href = status?.connect_url ?? (explorer && `${explorer}connect`);
   const title = "How nodes, wallets and other programs reach this network";
   const attributes = { href, title, target: "_blank", rel: "noreferrer" };
-  return href && h("a.button.connect", attributes, "Connect ↗");
+  return href && h("a.button.connect", attributes, "How to connect ↗");
 }
 
 /** @param {import("../model/view.js").View} view */
