@@ -68,13 +68,13 @@ pub enum RegtestError {
     )]
     Coinbase(Txid),
     #[error(
-        "cannot double-spend {0}: no unlocked wallet, test account or faucet of this node has a \
-         key for its inputs or for those of its ancestors"
+        "cannot double-spend {0}: no loaded and unlocked wallet of this node has a key for its \
+         inputs or for those of its ancestors; load the payer's wallet, or use the node that has it"
     )]
     NoKey(Txid),
     #[error(
-        "cannot double-spend {txid}: this node has no key for its inputs; use a depth of at least \
-         {confirmations} to replace its ancestor {ancestor} instead"
+        "cannot double-spend {txid}: no loaded and unlocked wallet of this node has a key for its \
+         inputs; use a depth of at least {confirmations} to replace its ancestor {ancestor} instead"
     )]
     AncestorTooDeep { txid: Txid, ancestor: Txid, confirmations: u32 },
     #[error(
@@ -82,6 +82,16 @@ pub enum RegtestError {
          or returns such a parent to the mempool"
     )]
     AlsoDropped(Txid),
+    #[error(
+        "cannot double-spend {0}: it descends from a block reward that this depth replaces; use a \
+         smaller depth, or none"
+    )]
+    RewardReplaced(Txid),
+    #[error(
+        "this reorg would replace {0} blocks, and invalidate all that descends from their rewards; \
+         to do that, give {0} as the depth, or more while blocks are being mined"
+    )]
+    DepthNotGiven(u32),
     #[error(
         "cannot return {0} to the mempool: the same reorg drops or replaces it or a transaction \
          that it spends from"

@@ -20,6 +20,9 @@ use crate::generate::zero_fee_entry;
 /// Number of dropped transactions that are remembered for the explorer. A transaction is dropped if
 /// it leaves the chain without a replacement and does not return to the mempool.
 const MAX_REMEMBERED: usize = 1000;
+/// Maximum depth that a reorg chooses itself. A payment's nearest replaceable ancestor can be days old,
+/// and the user does not see that. A low limit would get in the way of a test that takes a few minutes.
+const MAX_CHOSEN_DEPTH: u32 = 100;
 
 /// The transactions that [`Regtest::reorg`] does not mine again.
 #[derive(Debug, Default)]
@@ -164,7 +167,10 @@ impl Regtest {
         let tip = planner.tip();
         let depth = match options.depth {
             Some(depth) => depth,
-            None => planner.least_depth(changes)?,
+            None => match planner.least_depth(changes)? {
+                depth @ ..=MAX_CHOSEN_DEPTH => depth,
+                depth => return Err(RegtestError::DepthNotGiven(depth)),
+            },
         };
         if options.depth == Some(0) || depth > tip.height {
             return Err(RegtestError::Depth { depth, height: tip.height });
@@ -236,9 +242,16 @@ impl Regtest {
                 return Err(RegtestError::CannotReturn(*txid));
             }
         }
-        for double_spend in &double_spends {
-            if !branch.contains(&double_spend.replacement) {
-                return Err(RegtestError::AlsoDropped(double_spend.txid));
+        // Without other changes, only a replaced coinbase can take an input away.
+        let is_only_change =
+            double_spends.len() == 1 && to_drop.is_empty() && changes.unconfirm.is_empty();
+        for DoubleSpend { txid, replacement, .. } in &double_spends {
+            if !branch.contains(replacement) {
+                return Err(if is_only_change {
+                    RegtestError::RewardReplaced(*txid)
+                } else {
+                    RegtestError::AlsoDropped(*txid)
+                });
             }
         }
         Ok(Plan { to_drop, double_spends, branch })

@@ -84,7 +84,7 @@ pub(crate) const REORG: Method<Reorg> = Method {
             "depth",
             Kind::Integer,
             "The number of blocks to disconnect (default: the least that the named transactions \
-             need, which is none for an unconfirmed one; without transactions, 1)",
+             need, from 0 for an unconfirmed one to at most 100; without transactions, 1)",
         ),
         optional(
             "drop",
@@ -388,6 +388,8 @@ impl From<RegtestError> for RpcError {
             | RegtestError::NoKey(_)
             | RegtestError::AncestorTooDeep { .. }
             | RegtestError::AlsoDropped(_)
+            | RegtestError::RewardReplaced(_)
+            | RegtestError::DepthNotGiven(_)
             | RegtestError::CannotReturn(_) => code::INVALID_PARAMETER,
             RegtestError::Database(_) => code::DATABASE_ERROR,
             RegtestError::Outpaced

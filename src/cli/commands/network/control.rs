@@ -81,7 +81,11 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
         _ => client.map_err(explain)?,
     };
 
-    let outcome = progress::during("Waiting for the network", || {
+    let activity = match action {
+        Action::Reorg(_) => "Replacing blocks, which continues after Ctrl-C",
+        _ => "Waiting for the network",
+    };
+    let outcome = progress::during(activity, || {
         let outcome = client.apply(&action).map_err(explain)?;
         match action {
             Action::Down {} => wait_for_exit(context)?,

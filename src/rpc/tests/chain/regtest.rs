@@ -229,6 +229,16 @@ fn reorg_without_a_depth_takes_the_least_that_its_transactions_need() {
 }
 
 #[test]
+fn reorg_of_more_than_a_hundred_blocks_needs_its_depth() {
+    let node = Node::regtest();
+    let [older, newer] = [fund(&node), fund(&node)];
+    mine(&node, 99);
+    node.assert_fails("reorg", json!({ "double_spend": [older] }), -8, "give 101 as the depth");
+    assert_eq!(call(&node, "reorg", json!({ "double_spend": [newer] }))["fork"]["height"], 101);
+    assert_eq!(call(&node, "reorg", json!([102, [], [older]]))["fork"]["height"], 100);
+}
+
+#[test]
 fn impossible_reorg_changes_nothing() {
     let node = Node::regtest();
     let block = node.chain.extend(1).remove(0);

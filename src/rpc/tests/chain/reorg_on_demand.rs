@@ -99,6 +99,13 @@ fn unconfirmed_payment_is_double_spent_without_replacing_a_block() {
 }
 
 #[test]
+fn depth_that_replaces_the_reward_of_the_payment_is_explained() {
+    let node = mined();
+    let params = json!([100, [], [pay(&node)], [], node.context.address(key_hash(PAYEE))]);
+    node.assert_fails("reorg", params, -8, "descends from a block reward that this depth replaces");
+}
+
+#[test]
 fn reorg_overtakes_blocks_that_are_found_meanwhile() {
     let node = mined();
     let payment = pay(&node);
