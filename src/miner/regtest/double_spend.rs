@@ -12,15 +12,24 @@ use quarry_core::keys::SecretKey;
 use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::faucet::FAUCET;
-use super::{
-    Regtest, RegtestError, ReorgChanges, database_error, p2pkh_output, signed_transaction,
-};
+use super::{Regtest, RegtestError, database_error, p2pkh_output, signed_transaction};
 
 /// Maximum number of ancestors searched for one that can be replaced.
 const MAX_ANCESTORS: usize = 1000;
 
 /// Looks up the secret key of an address.
 pub(crate) type KeySource<'a> = &'a dyn Fn(&PubkeyHash) -> Option<SecretKey>;
+
+/// The transactions that [`Regtest::reorg`] does not mine again.
+#[derive(Debug, Default)]
+pub struct ReorgChanges {
+    /// Transactions that stay out of the mempool until they are submitted manually.
+    pub drop: Vec<Txid>,
+    /// Transactions that are each replaced by a confirmed, conflicting transaction.
+    pub double_spend: Vec<Txid>,
+    /// Transactions that return to the mempool.
+    pub unconfirm: Vec<Txid>,
+}
 
 /// How a transaction was made invalid.
 #[derive(Debug)]

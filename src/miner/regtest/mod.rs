@@ -30,9 +30,9 @@ use super::generate::GenerateError;
 use super::template::{Template, TemplateError};
 
 pub use auto::AutoMining;
-pub use double_spend::DoubleSpend;
+pub use double_spend::{DoubleSpend, ReorgChanges};
 pub use faucet::faucet_payout;
-pub use reorg::{Reorg, ReorgChanges, ReorgOptions};
+pub use reorg::{Reorg, ReorgOptions};
 
 /// Maximum attempts of an operation whose blocks other miners keep making stale.
 const MAX_RACES: usize = 100;

@@ -13,7 +13,7 @@ use quarry_chain::SubmitError;
 use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Transaction, Txid};
 use quarry_mempool::TemplateTx;
 
-use super::double_spend::{DoubleSpend, KeySource, Planner};
+use super::double_spend::{DoubleSpend, KeySource, Planner, ReorgChanges};
 use super::{BlockId, MAX_RACES, Regtest, RegtestError, database_error, lock};
 use crate::generate::zero_fee_entry;
 
@@ -23,17 +23,6 @@ const MAX_REMEMBERED: usize = 1000;
 /// Maximum depth that a reorg chooses itself. A payment's nearest replaceable ancestor can be days old,
 /// and the user does not see that. A low limit would get in the way of a test that takes a few minutes.
 const MAX_CHOSEN_DEPTH: u32 = 100;
-
-/// The transactions that [`Regtest::reorg`] does not mine again.
-#[derive(Debug, Default)]
-pub struct ReorgChanges {
-    /// Transactions that stay out of the mempool until they are submitted manually.
-    pub drop: Vec<Txid>,
-    /// Transactions that are each replaced by a confirmed, conflicting transaction.
-    pub double_spend: Vec<Txid>,
-    /// Transactions that return to the mempool.
-    pub unconfirm: Vec<Txid>,
-}
 
 /// How [`Regtest::reorg`] mines its branch.
 #[derive(Debug, Clone, Copy)]
