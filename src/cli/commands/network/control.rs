@@ -25,7 +25,7 @@ use serde_json::json;
 
 use super::explain;
 use super::save::write_output_file;
-use super::table::{ClassSecret, format_status};
+use super::table::format_status;
 use crate::cli::args::NetworkCommand;
 use crate::cli::args::network::SpeedChange;
 use crate::cli::args::network_run::Credentials;
@@ -114,7 +114,7 @@ fn show(context: &Context, client: &Client, command: &NetworkCommand) -> CliResu
         return write_output_file(context, file, &client.replay().map_err(explain)?, is_replay);
     }
     let status = client.status().map_err(explain)?;
-    context.out.line(format_status(context, &client.endpoint, &status, ClassSecret::of_status()))
+    context.out.line(format_status(context, &client.endpoint, &status))
 }
 
 /// Returns the action that a subcommand sends, if it sends one.
