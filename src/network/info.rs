@@ -32,6 +32,8 @@ pub struct PeerInfo {
     pub bytes: ByteCounts,
     /// The peer's user agent, in printable ASCII.
     pub agent: String,
+    /// Height that the peer claimed in the handshake.
+    pub starting_height: u32,
     /// Height of the best block that the peer has claimed or relayed.
     pub height: u32,
     /// Hash of that block.

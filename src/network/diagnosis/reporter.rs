@@ -136,6 +136,7 @@ impl Reporter {
                     least_latency_ms: peer.min_latency.map(millis),
                     bytes: self.bandwidth.of(id),
                     agent: peer.agent.clone(),
+                    starting_height: peer.starting_height,
                     height: best.best_height,
                     best_hash: best.best_hash,
                     work: best.work,

@@ -62,6 +62,8 @@ pub(crate) struct Peer {
     pub(crate) connections: Vec<Connection>,
     /// The latest status; `None` until the handshake completes.
     pub(crate) status: Option<Status>,
+    /// The height that the peer claimed in the handshake.
+    pub(crate) starting_height: u32,
     /// The best block that we have gossiped with the peer since that status.
     pub(crate) relayed: Option<PeerStatus>,
     /// The listen addresses in the latest identify message, and the connection that carried it.
@@ -196,6 +198,7 @@ impl Peer {
             addresses_at: connection.inbound.then_some(now),
             connections: vec![connection],
             status: None,
+            starting_height: 0,
             relayed: None,
             last_identify: None,
             suspected_duplicate: None,

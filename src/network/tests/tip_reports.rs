@@ -22,6 +22,18 @@ impl Node {
     }
 }
 
+#[test]
+fn starting_height_stays_that_of_the_handshake() {
+    let a = Node::with_peers(&[]);
+    a.mine(2, 0);
+    let b = Node::with_peers(&[&a]);
+    until("the blocks arrive", || b.tip() == a.tip());
+    // A lower tip is reported in a status, like the one of the handshake.
+    a.chain.handle().invalidate_block_blocking(a.tip()).unwrap();
+    until("the lower tip is reported", || b.peers().iter().any(|peer| peer.height == 1));
+    assert_eq!(b.peers()[0].starting_height, 2);
+}
+
 /// Gossip carries none of these tips, because it has carried each of them before.
 #[test]
 fn peer_learns_of_tips_that_move_back_and_return() {

@@ -44,8 +44,7 @@ pub struct PeerEntry {
     pub subver: String,
     /// Whether the peer dialed this node.
     pub(crate) inbound: bool,
-    /// The height of the peer's best block now. Bitcoin Core reports the height at the time of
-    /// connection.
+    /// The height of the peer's best block when it connected.
     pub(crate) startingheight: u32,
     /// The height of the best block that the peer has claimed or relayed.
     pub synced_headers: u32,

@@ -305,6 +305,7 @@ fn on_status(ctx: &mut Context, sync: &SyncDriver, relay: &BlockRelay, id: PeerI
     };
 
     if peer.status.is_none() {
+        peer.starting_height = status.best_height;
         publish_connected(&ctx.chain, id, peer, &status);
     } else if is_peer_ahead && is_synced && !is_gossiped && peer.ungossiped_tip.is_none() {
         // Gossip should have delivered this block, or should do so shortly.

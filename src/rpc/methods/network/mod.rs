@@ -319,7 +319,7 @@ fn peer_entry(peer: PeerInfo, now: u64) -> PeerEntry {
         version: 0,
         subver: peer.agent,
         inbound: peer.inbound,
-        startingheight: peer.height,
+        startingheight: peer.starting_height,
         synced_headers: peer.height,
         synced_blocks: peer.height,
         connection_type,
