@@ -61,11 +61,16 @@ pub(crate) const LISTPAYMENTCHANGES: Method<ListPaymentChanges> = Method {
         optional(
             "confirmations",
             Kind::Integer,
-            "Each block changes a confirmed payment until it has this many confirmations",
+            "Each block changes a confirmed payment until it has this many confirmations; 0 \
+             counts as 1",
         )
         .with_default(DefaultValue::Integer(1)),
-        optional("wait", Kind::Integer, "Seconds to wait for a change, from 0 to 600")
-            .with_default(DefaultValue::Integer(20)),
+        optional(
+            "wait",
+            Kind::Integer,
+            "Seconds to wait for a change; more than 600 counts as 600",
+        )
+        .with_default(DefaultValue::Integer(20)),
     ],
     description: "Quarry: waits until payments of the wallet, which need not be loaded, have \
         changed since the cursor, and returns them. A cursor outlasts restarts and reorgs, after \
@@ -122,16 +127,9 @@ fn reward_totals(active: Total, lost: Total) -> RewardTotals {
 
 fn listpaymentchanges(call: &Call<'_>) -> RpcResult<ListPaymentChanges> {
     let cursor = call.args.text("cursor").unwrap_or_default();
-    let confirmations: u32 = call.args.integer_or_default("confirmations")?;
-    let wait: u64 = call.args.integer_or_default("wait")?;
-    if confirmations == 0 {
-        return Err(RpcError::invalid_parameter("confirmations must be at least 1"));
-    }
-    if wait > MAX_WAIT_SECONDS {
-        return Err(RpcError::invalid_parameter(format!(
-            "wait must be at most {MAX_WAIT_SECONDS} seconds"
-        )));
-    }
+    // The first confirmation changes a payment's state, so it is always reported.
+    let confirmations = call.args.integer_or_default::<u32>("confirmations")?.max(1);
+    let wait = call.args.integer_or_default::<u64>("wait")?.min(MAX_WAIT_SECONDS);
 
     let deadline = Instant::now() + Duration::from_secs(wait);
     let poll = || poll_changes(call, cursor, confirmations, deadline);

@@ -1,5 +1,7 @@
 //! `send` and `sendall`, which broadcast a transaction or return it as a PSBT.
 
+use std::ops::RangeInclusive;
+
 use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, TxIn};
 use quarry_wallet::service::spend::{SpendRequest, TxMetadata};
 use quarry_wallet::service::{Error, OpenWallet, spend};
@@ -116,10 +118,11 @@ fn sendall(call: &Call<'_>) -> RpcResult<SendOutcome> {
     // As in Bitcoin Core, `inputs: null` selects no coins. Treating it as omitted would sweep the
     // wallet.
     let has_inputs = options.contains(INPUTS);
-    if has_inputs {
-        reject_coin_filters(options)?;
-    }
+    let send_max = options.boolean_or_default("send_max")?;
     let confirmations = confirmations(options)?;
+    if has_inputs {
+        reject_coin_filters(send_max, &confirmations)?;
+    }
     let version = raw_transaction::version(options)?;
 
     let context = call.wallet_context();
@@ -131,7 +134,6 @@ fn sendall(call: &Call<'_>) -> RpcResult<SendOutcome> {
                 .map(|input| unspent_coin(open, &input.previous_output))
                 .collect::<Result<_, _>>()?
         } else {
-            let send_max = options.boolean_or_default("send_max")?;
             let input_fee = if send_max { Some(rate.fee(INPUT_BYTES)?) } else { None };
             let any_address = None;
             let candidates = open
@@ -178,11 +180,14 @@ fn sweep_recipients(call: &Call<'_>) -> Result<Vec<(PubkeyHash, Option<Amount>)>
 }
 
 /// Rejects the options of `sendall` that filter the wallet's coins, for a call that lists its
-/// inputs.
-fn reject_coin_filters(options: &Arguments<'_>) -> Result<(), RpcError> {
-    let conflicting = if options.any("send_max").is_some() {
+/// inputs. Values that exclude no coin are accepted, because some clients pass every default.
+fn reject_coin_filters(
+    send_max: bool,
+    confirmations: &RangeInclusive<u32>,
+) -> Result<(), RpcError> {
+    let conflicting = if send_max {
         "send_max"
-    } else if options.any("minconf").is_some() || options.any("maxconf").is_some() {
+    } else if *confirmations != (0..=u32::MAX) {
         "minconf or maxconf"
     } else {
         return Ok(());

@@ -296,11 +296,26 @@ fn change_is_held_back_until_the_history_has_it() {
 }
 
 #[test]
+fn zero_confirmations_count_as_one_and_any_wait_is_accepted() {
+    let node = Node::new();
+    let address = node.mine_to_wallet("", 3);
+    let txid = node.wallet_call("", "sendtoaddress", json!([address, 1]));
+    let changes = |params| node.wallet_call("", "listpaymentchanges", params);
+    let unconfirmed = changes(json!(["", 0, u64::MAX]));
+    assert_eq!(unconfirmed["payments"][0]["txid"], txid);
+    node.call("generatetoaddress", json!([1, address]));
+    let confirmed = changes(json!([unconfirmed["cursor"], 0, 601]));
+    assert_eq!(confirmed["payments"][0]["confirmations"], 1);
+    node.call("generatetoaddress", json!([1, address]));
+    assert_eq!(changes(json!([confirmed["cursor"], 0, 0]))["payments"], json!([]));
+}
+
+#[test]
 fn foreign_cursor_and_bad_arguments_are_rejected() {
     let (node, _) = node_and_shop();
     let mut follower = Follower::new("", 1);
     follower.poll(&node);
-    for params in [json!([follower.cursor]), json!(["12"]), json!(["", 0]), json!(["", 1, 601])] {
+    for params in [json!([follower.cursor]), json!(["12"]), json!(["", -1]), json!(["", 1, -1])] {
         assert_eq!(node.wallet_error_code("shop", "listpaymentchanges", params), -8);
     }
     let params = json!([follower.cursor, 1, 0]);

@@ -215,11 +215,25 @@ fn sendall_honours_psbt_send_max_and_lock_unspents() {
     assert_eq!(kept().as_array().map(Vec::len), Some(all));
     node.wallet_call("", "lockunspent", json!([true]));
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
-    let chosen = json!({ "inputs": [coins(&node, "")[0]], "send_max": true });
-    let params = json!({ "recipients": [EXTERNAL_ADDRESS], "options": chosen });
-    assert_eq!(node.wallet_error_code("", "sendall", params), -8);
     let sent = sendall(json!({}));
     assert_eq!(node.call("getrawmempool", json!([])), json!([sent["txid"]]));
+}
+
+#[test]
+fn sendall_with_inputs_rejects_only_filters_that_can_exclude_a_coin() {
+    let node = Node::new();
+    node.mine_to_wallet("", 3);
+    let coin = coins(&node, "")[0].clone();
+    let with = |name: &str, value: Value| {
+        let options = json!({ "inputs": [coin], "psbt": true, name: value });
+        json!({ "recipients": [EXTERNAL_ADDRESS], "options": options })
+    };
+    for params in [with("send_max", json!(false)), with("minconf", json!(0))] {
+        assert_eq!(inputs(&node, &node.wallet_call("", "sendall", params)["psbt"]), 1);
+    }
+    for (name, value) in [("send_max", json!(true)), ("minconf", json!(1)), ("maxconf", json!(9))] {
+        assert_eq!(node.wallet_error_code("", "sendall", with(name, value)), -8, "{name}");
+    }
 }
 
 #[test]
