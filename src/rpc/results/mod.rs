@@ -79,7 +79,8 @@ pub(crate) use peers::NodeAddressEntry;
 pub use peers::{AddedNodeConnection, AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
 pub(crate) use psbt::{
     AnalyzePsbt, AnalyzedPsbtInput, Bip32Derivation, DecodePsbt, DecodedPsbtInput,
-    DecodedPsbtOutput, FinalizePsbt, MissingSignatures, ProcessPsbt, PsbtGlobalsV2, PsbtRole,
+    DecodedPsbtOutput, FinalizePsbt, MissingSignatures, ProcessPsbt, ProprietaryEntry,
+    PsbtExtensions, PsbtGlobalsV2, PsbtRole, PsbtXpub,
 };
 pub use quarry_network::{Condition, SyncProgress};
 pub(crate) use raw_transactions::DecodeScript;

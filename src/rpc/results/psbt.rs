@@ -41,13 +41,13 @@ pub(crate) struct FinalizePsbt {
 pub(crate) struct DecodePsbt {
     /// The unsigned transaction.
     pub(crate) tx: DecodedTransaction,
-    /// Always empty: global extended public keys are not decoded.
-    pub(crate) global_xpubs: [(); 0],
+    /// The extended public keys from which the keys of the inputs and outputs may derive.
+    pub(crate) global_xpubs: Vec<PsbtXpub>,
     /// The PSBT version: 0 (BIP174) or 2 (BIP370).
     pub(crate) psbt_version: u32,
-    /// Always empty: proprietary fields are not decoded.
-    pub(crate) proprietary: [(); 0],
-    /// Always empty: unknown fields are not decoded.
+    /// The global proprietary fields.
+    pub(crate) proprietary: Vec<ProprietaryEntry>,
+    /// The values of the global fields of an unknown type, by key. Both are in hex.
     pub(crate) unknown: BTreeMap<String, String>,
     /// The fields of each input.
     pub(crate) inputs: Vec<DecodedPsbtInput>,
@@ -122,6 +122,8 @@ pub(crate) struct DecodedPsbtInput {
     /// sets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) height_locktime: Option<u32>,
+    #[serde(flatten)]
+    pub(crate) extensions: PsbtExtensions,
 }
 
 /// An output of a PSBT.
@@ -136,6 +138,44 @@ pub(crate) struct DecodedPsbtOutput {
     /// The output's script. Present in a version 2 PSBT.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) script: Option<ScriptPubKey>,
+    #[serde(flatten)]
+    pub(crate) extensions: PsbtExtensions,
+}
+
+/// The fields that other programs have added to an input or an output.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct PsbtExtensions {
+    /// The proprietary fields. Present if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) proprietary: Option<Vec<ProprietaryEntry>>,
+    /// The values of the fields of an unknown type, by key. Both are in hex. Present if there are
+    /// any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unknown: Option<BTreeMap<String, String>>,
+}
+
+/// A proprietary field of a PSBT.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct ProprietaryEntry {
+    /// The identifier of the program that defines the field, in hex.
+    pub(crate) identifier: String,
+    /// The type of the field within that program.
+    pub(crate) subtype: u8,
+    /// The whole key, in hex.
+    pub(crate) key: String,
+    /// The value, in hex.
+    pub(crate) value: String,
+}
+
+/// An extended public key and its BIP32 derivation.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct PsbtXpub {
+    /// The extended public key, in Base58.
+    pub(crate) xpub: String,
+    /// The fingerprint of the master key, in hex.
+    pub(crate) master_fingerprint: String,
+    /// The derivation path from the master key, starting with "m".
+    pub(crate) path: String,
 }
 
 /// A public key and its BIP32 derivation.
@@ -145,7 +185,7 @@ pub(crate) struct Bip32Derivation {
     pub(crate) pubkey: String,
     /// The fingerprint of the master key, in hex.
     pub(crate) master_fingerprint: String,
-    /// The derivation path from the master key, starting with "m/".
+    /// The derivation path from the master key, starting with "m".
     pub(crate) path: String,
 }
 

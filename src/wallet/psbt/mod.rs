@@ -5,6 +5,7 @@
 //! signatures. An input needs its full previous transaction (`non_witness_utxo`), whose txid proves
 //! the amount.
 
+mod extensions;
 mod join;
 pub mod version2;
 
@@ -25,6 +26,7 @@ use quarry_core::primitives::{
 };
 use version2::{INPUTS_MODIFIABLE, OUTPUTS_MODIFIABLE};
 
+pub use self::extensions::{Extensions, ProprietaryField};
 use super::descriptor::{DerivedKey, KeyOrigin};
 
 /// Maximum length of a Base64 PSBT. Inputs embed their previous transactions, so this allows for

@@ -36,6 +36,11 @@ const IN_REQUIRED_HEIGHT_LOCKTIME: u8 = 0x12;
 const OUT_AMOUNT: u8 = 0x03;
 const OUT_SCRIPT: u8 = 0x04;
 
+// The key types that BIP370 adds to each kind of map.
+pub(super) const GLOBAL_FIELDS: RangeInclusive<u8> = GLOBAL_TX_VERSION..=GLOBAL_TX_MODIFIABLE;
+pub(super) const INPUT_FIELDS: RangeInclusive<u8> = IN_PREVIOUS_TXID..=IN_REQUIRED_HEIGHT_LOCKTIME;
+pub(super) const OUTPUT_FIELDS: RangeInclusive<u8> = OUT_AMOUNT..=OUT_SCRIPT;
+
 /// Lock times from this value on are Unix times, and lower ones are heights.
 const LOCKTIME_THRESHOLD: u32 = 500_000_000;
 
@@ -67,11 +72,16 @@ pub struct InputLocks {
 }
 
 /// The key-value pairs of one map.
-type Map = BTreeMap<Key, Vec<u8>>;
+pub(super) type Map = BTreeMap<Key, Vec<u8>>;
 
 /// Returns the map key of a field that has a type but no key data.
 const fn key(type_value: u8) -> Key {
     Key { type_value, key: Vec::new() }
+}
+
+/// Returns a key's type and data, without the length that precedes them in a PSBT.
+pub(super) fn key_bytes(key: &Key) -> Vec<u8> {
+    [&[key.type_value], &key.key[..]].concat()
 }
 
 fn malformed(reason: impl ToString) -> PsbtError {
@@ -98,8 +108,7 @@ fn read_map(bytes: &mut &[u8]) -> Result<Map, PsbtError> {
 fn write_psbt(global: &Map, rest: &[u8]) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     for (key, value) in global {
-        let key_bytes = [&[key.type_value], &key.key[..]].concat();
-        bytes.extend(serialize(&key_bytes));
+        bytes.extend(serialize(&key_bytes(key)));
         bytes.extend(serialize(value));
     }
     bytes.push(MAP_SEPARATOR);
@@ -221,13 +230,9 @@ pub(super) fn parse(bytes: &[u8]) -> Result<bitcoin::Psbt, PsbtError> {
 
 /// Rejects version 2 fields in a version 0 PSBT, where they could contradict its transaction.
 fn check_version_0(psbt: &bitcoin::Psbt) -> Result<(), PsbtError> {
-    let in_global = has_any_field(&psbt.unknown, GLOBAL_TX_VERSION..=GLOBAL_TX_MODIFIABLE);
-    let in_input = psbt
-        .inputs
-        .iter()
-        .any(|input| has_any_field(&input.unknown, IN_PREVIOUS_TXID..=IN_REQUIRED_HEIGHT_LOCKTIME));
-    let in_output =
-        psbt.outputs.iter().any(|output| has_any_field(&output.unknown, OUT_AMOUNT..=OUT_SCRIPT));
+    let in_global = has_any_field(&psbt.unknown, GLOBAL_FIELDS);
+    let in_input = psbt.inputs.iter().any(|input| has_any_field(&input.unknown, INPUT_FIELDS));
+    let in_output = psbt.outputs.iter().any(|output| has_any_field(&output.unknown, OUTPUT_FIELDS));
     if in_global || in_input || in_output {
         return Err(malformed("a version 2 field is not allowed in PSBTv0"));
     }

@@ -6,6 +6,7 @@ use quarry_core::primitives::{Amount, Encode};
 use quarry_wallet::psbt::version2::{
     HAS_SIGHASH_SINGLE, INPUTS_MODIFIABLE, OUTPUTS_MODIFIABLE, PsbtVersion,
 };
+use quarry_wallet::psbt::{Extensions, ProprietaryField};
 use quarry_wallet::{FeeRate, InputState, Psbt, PsbtKey};
 
 use super::psbt::{PSBT, input_states, psbt_argument};
@@ -14,8 +15,8 @@ use crate::json::core_types;
 use crate::json::script_asm::script_sig_asm;
 use crate::results::{
     AnalyzePsbt, AnalyzedPsbtInput, Bip32Derivation, DecimalAmount, DecodePsbt, DecodedPsbtInput,
-    DecodedPsbtOutput, MissingSignatures, OrderedMap, PsbtGlobalsV2, PsbtRole, ScriptSig,
-    SignedAmount,
+    DecodedPsbtOutput, MissingSignatures, OrderedMap, ProprietaryEntry, PsbtExtensions,
+    PsbtGlobalsV2, PsbtRole, PsbtXpub, ScriptSig, SignedAmount,
 };
 use crate::schema::method::{Call, Method, RpcResult};
 
@@ -42,9 +43,42 @@ fn describe_keys(keys: &[PsbtKey]) -> Option<Vec<Bip32Derivation>> {
     let describe = |key: &PsbtKey| Bip32Derivation {
         pubkey: hex::encode(&key.public),
         master_fingerprint: hex::encode(key.origin.fingerprint),
-        path: format!("m/{}", key.origin.path_text()),
+        path: path_from_master(&key.origin.path_text()),
     };
     (!keys.is_empty()).then(|| keys.iter().map(describe).collect())
+}
+
+/// Prefixes a derivation path such as `44h/1h/0h` with the master key, whose own path is empty.
+fn path_from_master(path: &str) -> String {
+    if path.is_empty() { "m".to_owned() } else { format!("m/{path}") }
+}
+
+fn describe_xpubs(psbt: &Psbt) -> Vec<PsbtXpub> {
+    let entries = psbt.global_xpubs().into_iter().map(|(xpub, origin)| PsbtXpub {
+        xpub,
+        master_fingerprint: hex::encode(origin.fingerprint),
+        path: path_from_master(&origin.path_text()),
+    });
+    entries.collect()
+}
+
+fn describe_extensions(extensions: &Extensions) -> PsbtExtensions {
+    let describe = |field: &ProprietaryField| ProprietaryEntry {
+        identifier: hex::encode(&field.identifier),
+        subtype: field.subtype,
+        key: hex::encode(&field.key),
+        value: hex::encode(&field.value),
+    };
+    let proprietary: Vec<ProprietaryEntry> = extensions.proprietary.iter().map(describe).collect();
+    let unknown: BTreeMap<String, String> = extensions
+        .unknown
+        .iter()
+        .map(|(key, value)| (hex::encode(key), hex::encode(value)))
+        .collect();
+    PsbtExtensions {
+        proprietary: (!proprietary.is_empty()).then_some(proprietary),
+        unknown: (!unknown.is_empty()).then_some(unknown),
+    }
 }
 
 fn decodepsbt(call: &Call<'_>) -> RpcResult<DecodePsbt> {
@@ -53,12 +87,13 @@ fn decodepsbt(call: &Call<'_>) -> RpcResult<DecodePsbt> {
     let address_version = call.context.spec().address_version;
     let inputs = (0..tx.inputs.len()).map(|index| describe_input(&psbt, index, address_version));
     let outputs = (0..tx.outputs.len()).map(|index| describe_output(&psbt, index, address_version));
+    let extensions = describe_extensions(&psbt.global_extensions());
     Ok(DecodePsbt {
         tx: core_types::decoded(tx, address_version),
-        global_xpubs: [],
+        global_xpubs: describe_xpubs(&psbt),
         psbt_version: psbt.version() as u32,
-        proprietary: [],
-        unknown: BTreeMap::new(),
+        proprietary: extensions.proprietary.unwrap_or_default(),
+        unknown: extensions.unknown.unwrap_or_default(),
         inputs: inputs.collect(),
         outputs: outputs.collect(),
         fee: psbt.fee().map(DecimalAmount),
@@ -91,13 +126,15 @@ fn describe_input(psbt: &Psbt, index: usize, address_version: u8) -> DecodedPsbt
         sequence: locks.and_then(|locks| locks.sequence),
         time_locktime: locks.and_then(|locks| locks.time),
         height_locktime: locks.and_then(|locks| locks.height),
+        extensions: describe_extensions(&psbt.input_extensions(index)),
     }
 }
 
 fn describe_output(psbt: &Psbt, index: usize, address_version: u8) -> DecodedPsbtOutput {
     let bip32_derivs = describe_keys(&psbt.output_keys(index));
+    let extensions = describe_extensions(&psbt.output_extensions(index));
     if psbt.version() != PsbtVersion::V2 {
-        return DecodedPsbtOutput { bip32_derivs, amount: None, script: None };
+        return DecodedPsbtOutput { bip32_derivs, amount: None, script: None, extensions };
     }
     let output = &psbt.transaction().outputs[index];
     DecodedPsbtOutput {
@@ -105,6 +142,7 @@ fn describe_output(psbt: &Psbt, index: usize, address_version: u8) -> DecodedPsb
         // BIP370 stores the amount as a signed 64-bit integer.
         amount: Some(SignedAmount::from_satoshis(output.value.0.cast_signed().into())),
         script: Some(core_types::script_pubkey(&output.script_pubkey, address_version)),
+        extensions,
     }
 }
 
