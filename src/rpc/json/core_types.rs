@@ -171,6 +171,7 @@ pub(crate) fn raw_transaction(view: &TxView<'_>, address_version: u8) -> GetRawT
     GetRawTransaction {
         decoded: transaction(view, address_version),
         hex: HEXLOWER.encode(&view.tx.to_bytes()),
+        vsize_adjusted: None,
         in_active_chain: None,
         blockhash: None,
         confirmations: None,

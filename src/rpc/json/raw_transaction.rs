@@ -12,10 +12,10 @@ use quarry_core::primitives::{
 };
 use quarry_core::util::input::trim;
 use quarry_wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::error::{RpcError, code};
-use crate::schema::arguments::{Arguments, amount_of, type_name};
+use crate::schema::arguments::{Arguments, amount_of, type_name, wrong_member_type};
 use crate::schema::param::{DefaultValue, Kind, Param, optional, required};
 
 /// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
@@ -136,13 +136,9 @@ fn input(value: &Value, default_sequence: u32) -> Result<TxIn, RpcError> {
 
 /// Parses the outpoint of an input, with the errors of Bitcoin Core's `AddInputs`.
 pub(crate) fn input_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
-    let type_error = |expected: &str, value: &Value| {
-        let actual = type_name(value);
-        RpcError::wrong_type(format!(
-            "JSON value of type {actual} is not of expected type {expected}"
-        ))
-    };
-    let fields = value.as_object().ok_or_else(|| type_error("object", value))?;
+    if !value.is_object() {
+        return Err(type_error("object", value));
+    }
     if !value["txid"].is_string() {
         return Err(type_error("string", &value["txid"]));
     }
@@ -152,22 +148,38 @@ pub(crate) fn input_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
         let message = "Invalid parameter, missing vout key";
         return Err(RpcError::invalid_parameter(message));
     }
-    outpoint(fields)
+    outpoint(value)
 }
 
-/// Parses the `txid` and `vout` members of an object.
-pub(crate) fn outpoint(fields: &Map<String, Value>) -> Result<OutPoint, RpcError> {
-    let missing =
-        |name: &str| RpcError::invalid_parameter(format!("Invalid parameter, missing {name} key"));
-    let txid = fields.get("txid").ok_or_else(|| missing("txid"))?;
+/// Parses the `txid` and `vout` members of an object, with the errors of Bitcoin Core's
+/// `RPCTypeCheckObj`. Other members are ignored, so that an entry of `listunspent` is accepted.
+pub(crate) fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
+    if !value.is_object() {
+        return Err(type_error("object", value));
+    }
+    let txid = member(value, "txid", Kind::Text)?;
+    let vout = member(value, "vout", Kind::Integer)?;
     let txid: Txid = Arguments::txid_in("txid", txid)?;
-    let vout = fields.get("vout").ok_or_else(|| missing("vout"))?;
     if vout.as_i64().is_some_and(|vout| vout < 0) {
         let message = "Invalid parameter, vout cannot be negative";
         return Err(RpcError::invalid_parameter(message));
     }
     let vout = parse_u32(vout, "vout")?;
     Ok(OutPoint { txid, vout })
+}
+
+/// Returns a required member of an object.
+fn member<'a>(object: &'a Value, name: &str, kind: Kind) -> Result<&'a Value, RpcError> {
+    match &object[name] {
+        Value::Null => Err(RpcError::wrong_type(format!("Missing {name}"))),
+        value if kind.accepts(value) => Ok(value),
+        value => Err(wrong_member_type(name, kind, value)),
+    }
+}
+
+fn type_error(expected: &str, value: &Value) -> RpcError {
+    let actual = type_name(value);
+    RpcError::wrong_type(format!("JSON value of type {actual} is not of expected type {expected}"))
 }
 
 fn parse_u32(value: &Value, name: &str) -> Result<u32, RpcError> {

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use quarry_core::primitives::{Amount, Encode, OutPoint, Txid};
 use quarry_mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo, Priority};
 use serde::Serializer;
-use serde_json::Value;
 
 use crate::error::{RpcError, code, db_read};
 use crate::json::amount::capped_amount;
 use crate::json::core_types::WITNESS_SCALE_FACTOR;
+use crate::json::raw_transaction;
 use crate::results::{
     DecimalAmount, FeeDeltaEntry, GetMempoolInfo, GetOrphanTxsResult, GetPrioritisedTransactions,
     GetRawMempoolResult, ImportMempool, MempoolEntries, MempoolEntry, MempoolEntryFees,
     MempoolRelativesResult, OrphanEntry, SaveMempool, SequencedTxids, SignedAmount, SpenderEntry,
     Success,
 };
-use crate::schema::arguments::{Arguments, parse_path};
+use crate::schema::arguments::parse_path;
 use crate::schema::method::{
     AnyMethod, Call, DefaultValue, JsonText, Kind, Method, Param, RpcResult, optional, required,
 };
@@ -206,6 +206,8 @@ fn describe_entry(entry: EntryInfo, unbroadcast: &HashSet<Txid>) -> MempoolEntry
     let modified_fee = i128::from(entry.fee.units()) + i128::from(entry.priority);
     MempoolEntry {
         vsize: entry.size,
+        vsize_bip141: entry.size,
+        vsize_adjusted: entry.size,
         weight: entry.size.saturating_mul(WITNESS_SCALE_FACTOR as u64),
         time: entry.time,
         height: entry.height,
@@ -294,6 +296,7 @@ fn getorphantxs(call: &Call<'_>) -> RpcResult<GetOrphanTxsResult> {
             wtxid: orphan.txid,
             bytes: size,
             vsize: size,
+            vsize_bip141: size,
             weight: size * WITNESS_SCALE_FACTOR,
             from: sender.into_iter().copied().collect(),
             hex: (verbosity == 2).then(|| hex::encode(orphan.tx.to_bytes())),
@@ -352,7 +355,8 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult<Vec<SpenderEntry>> {
     if list.is_empty() {
         return Err(RpcError::invalid_parameter("Invalid parameter, outputs are missing"));
     }
-    let outpoints: Vec<OutPoint> = list.iter().map(parse_outpoint).collect::<Result<_, _>>()?;
+    let outpoints: Vec<OutPoint> =
+        list.iter().map(raw_transaction::outpoint).collect::<Result<_, _>>()?;
     let options = call.args.options("options")?;
     let mempool_only = options.boolean_or_default("mempool_only")?;
     let with_hex = options.boolean_or_default("return_spending_tx")?;
@@ -384,19 +388,6 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult<Vec<SpenderEntry>> {
         });
     }
     Ok(entries)
-}
-
-fn parse_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
-    let txid = Arguments::txid_in("txid", &value["txid"])?;
-    let Some(vout) = value["vout"].as_i64() else {
-        return Err(RpcError::wrong_type(
-            "JSON value of type null is not of expected type number: each output must be \
-             {\"txid\": \"hex\", \"vout\": n}",
-        ));
-    };
-    let vout = u32::try_from(vout)
-        .map_err(|_| RpcError::invalid_parameter("Invalid parameter, vout cannot be negative"))?;
-    Ok(OutPoint { txid, vout })
 }
 
 fn prioritisetransaction(call: &Call<'_>) -> RpcResult<Success> {

@@ -105,6 +105,9 @@ pub(crate) struct GetDeploymentInfo {
     pub(crate) hash: BlockHash,
     /// The block's height.
     pub(crate) height: u32,
+    /// The script verification flags of the active soft forks: `CHECKLOCKTIMEVERIFY`,
+    /// `CHECKSEQUENCEVERIFY` and `DERSIG`.
+    pub(crate) script_flags: Vec<&'static str>,
     /// The soft forks by name: `bip34`, `bip66`, `bip65`, `csv`, `segwit` and `taproot`.
     pub(crate) deployments: OrderedMap<&'static str, Deployment>,
 }

@@ -77,6 +77,10 @@ pub struct MempoolEntries(pub(crate) OrderedMap<Txid, MempoolEntry>);
 pub(crate) struct MempoolEntry {
     /// The transaction's size in bytes.
     pub(crate) vsize: u64,
+    /// The BIP141 virtual size. It equals `vsize`, as there are no witnesses.
+    pub(crate) vsize_bip141: u64,
+    /// The size from which the mempool computes the fee rate. It equals `vsize`.
+    pub(crate) vsize_adjusted: u64,
     /// The transaction's weight, which is four times its size.
     pub(crate) weight: u64,
     /// When the transaction entered the mempool, in Unix seconds.
@@ -140,6 +144,8 @@ pub(crate) struct OrphanEntry {
     pub(crate) bytes: usize,
     /// The transaction's virtual size, which equals its size in bytes.
     pub(crate) vsize: usize,
+    /// The BIP141 virtual size. It equals `vsize`, as there are no witnesses.
+    pub(crate) vsize_bip141: usize,
     /// The transaction's weight, which is four times its size.
     pub(crate) weight: usize,
     /// The sender's `id` in `getpeerinfo`. Empty once that peer has disconnected.

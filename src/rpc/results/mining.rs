@@ -16,6 +16,8 @@ use crate::results::fields::nullable;
 pub struct GetMiningInfo {
     /// The tip's height.
     pub blocks: u32,
+    /// The tip's hash.
+    pub(crate) bestblockhash: BlockHash,
     /// The tip's proof-of-work target in compact form, in hex.
     pub bits: String,
     /// The tip's difficulty.

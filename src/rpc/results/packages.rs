@@ -20,6 +20,13 @@ pub struct MempoolAcceptEntry {
     /// The transaction's size in bytes. Present if the transaction is allowed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) vsize: Option<u64>,
+    /// The BIP141 virtual size. It equals `vsize`, and is present with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vsize_bip141: Option<u64>,
+    /// The size from which the mempool computes the fee rate. It equals `vsize`, and is present
+    /// with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vsize_adjusted: Option<u64>,
     /// The fee and the fee rate. Present if the transaction is allowed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fees: Option<EffectiveFees>,
@@ -43,6 +50,8 @@ impl MempoolAcceptEntry {
             wtxid: txid,
             allowed: None,
             vsize: None,
+            vsize_bip141: None,
+            vsize_adjusted: None,
             fees: None,
             reject_reason: None,
             reject_details: None,
@@ -86,6 +95,13 @@ pub(crate) struct PackageEntry {
     /// The transaction's size in bytes. Present if the transaction was accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) vsize: Option<u64>,
+    /// The BIP141 virtual size. It equals `vsize`, and is present with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vsize_bip141: Option<u64>,
+    /// The size from which the mempool computes the fee rate. It equals `vsize`, and is present
+    /// with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vsize_adjusted: Option<u64>,
     /// The transaction's fees. Present if the transaction was accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fees: Option<PackageFees>,
@@ -98,7 +114,14 @@ pub(crate) struct PackageEntry {
 impl PackageEntry {
     /// The entry of a transaction that was not accepted.
     pub(crate) const fn rejected(txid: Txid, error: String) -> Self {
-        Self { txid, vsize: None, fees: None, error: Some(error) }
+        Self {
+            txid,
+            vsize: None,
+            vsize_bip141: None,
+            vsize_adjusted: None,
+            fees: None,
+            error: Some(error),
+        }
     }
 }
 

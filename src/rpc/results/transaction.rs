@@ -59,6 +59,10 @@ pub struct GetRawTransaction {
     pub decoded: DecodedTransaction,
     /// The serialized transaction, in hex.
     pub hex: String,
+    /// The size from which the mempool computes the fee rate. It equals `size`. Present only in
+    /// `getrawtransaction`, for a transaction in the mempool.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vsize_adjusted: Option<usize>,
     /// Whether the block is on the active chain. Present only in `getrawtransaction`, if the
     /// `blockhash` argument is given.
     #[serde(skip_serializing_if = "Option::is_none")]

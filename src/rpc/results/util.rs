@@ -48,6 +48,10 @@ pub(crate) struct EstimateSmartFee {
     /// The fee rate, in coins/kvB. Present if there is an estimate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) feerate: Option<DecimalAmount>,
+    /// The estimator that the node chose: always `block_policy`. Present if there is an estimate
+    /// and `fee_rate_estimator` is "auto".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) estimator: Option<&'static str>,
     /// Why there is no estimate. Present if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) errors: Option<Vec<&'static str>>,

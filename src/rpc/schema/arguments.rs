@@ -10,7 +10,7 @@ use quarry_core::primitives::{Amount, AmountError, BlockHash, PubkeyHash, Txid};
 use quarry_core::util::input::{excerpt, trim};
 use serde_json::{Map, Value};
 
-use super::param::{DefaultValue, Param};
+use super::param::{DefaultValue, Kind, Param};
 use crate::error::{RpcError, code};
 use crate::json::amount::parse_amount;
 
@@ -89,13 +89,7 @@ impl<'a> Arguments<'a> {
             if let Some(value) = &value
                 && !option.accepts(value)
             {
-                let actual = type_name(value);
-                let expected = option.kind.expected();
-                let message = format!(
-                    "JSON value of type {actual} for field {} is not of expected type {expected}",
-                    option.name
-                );
-                return Err(RpcError::wrong_type(message));
+                return Err(wrong_member_type(option.name, option.kind, value));
             }
             fields.push(Field::new(option, value)?);
         }
@@ -440,6 +434,15 @@ fn describe_mismatch(position: usize, param: &Param, value: &Value) -> String {
         "    \"Position {position} ({name})\": \"JSON value of type {actual} is not of expected \
          type {expected}\""
     )
+}
+
+/// The error for a member of an object that has the wrong JSON type, in Bitcoin Core's format.
+pub(crate) fn wrong_member_type(name: &str, kind: Kind, value: &Value) -> RpcError {
+    let actual = type_name(value);
+    let expected = kind.expected();
+    RpcError::wrong_type(format!(
+        "JSON value of type {actual} for field {name} is not of expected type {expected}"
+    ))
 }
 
 /// Bitcoin Core's name for the JSON type of a value.

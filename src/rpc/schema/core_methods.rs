@@ -1,6 +1,6 @@
 //! Bitcoin Core's method list, and the reason for each method that Quarry does not support.
 
-/// Every method of Bitcoin Core 31, including hidden ones, and those removed since 22. Sorted.
+/// Every method of Bitcoin Core 32, including hidden ones, and those removed since 22. Sorted.
 pub(crate) static CORE: &[&str] = &[
     "abandontransaction",
     "abortprivatebroadcast",
@@ -26,6 +26,7 @@ pub(crate) static CORE: &[&str] = &[
     "decoderawtransaction",
     "decodescript",
     "deriveaddresses",
+    "derivehdkey",
     "descriptorprocesspsbt",
     "disconnectnode",
     "dumpprivkey",
@@ -38,6 +39,7 @@ pub(crate) static CORE: &[&str] = &[
     "enumeratesigners",
     "estimaterawfee",
     "estimatesmartfee",
+    "exportasmap",
     "exportwatchonlywallet",
     "finalizepsbt",
     "fundrawtransaction",
@@ -84,6 +86,7 @@ pub(crate) static CORE: &[&str] = &[
     "getnetworkinfo",
     "getnewaddress",
     "getnodeaddresses",
+    "getopenrpcinfo",
     "getorphantxs",
     "getpeerinfo",
     "getprioritisedtransactions",
@@ -143,6 +146,7 @@ pub(crate) static CORE: &[&str] = &[
     "removeprunedfunds",
     "rescanblockchain",
     "restorewallet",
+    "rpc.discover",
     "savemempool",
     "scanblocks",
     "scantxoutset",
@@ -217,11 +221,13 @@ pub(crate) static UNSUPPORTED: &[(&str, &str)] = &[
     ("addpeeraddress", INTERNAL),
     ("createmultisig", SCRIPTS),
     ("createwalletdescriptor", HD_KEYS),
+    ("derivehdkey", HD_KEYS),
     ("dumptxoutset", SNAPSHOTS),
     ("dumpwallet", OLD_IMPORTS),
     ("echoipc", INTERNAL),
     ("enumeratesigners", SIGNER),
     ("estimaterawfee", "the fee estimator has no separate horizons; use `estimatesmartfee`"),
+    ("exportasmap", "peers are not mapped to autonomous systems"),
     (
         "exportwatchonlywallet",
         "use `listdescriptors`, then `importdescriptors` in a watch-only wallet",
@@ -233,6 +239,7 @@ pub(crate) static UNSUPPORTED: &[(&str, &str)] = &[
     ("getchainstates", SNAPSHOTS),
     ("getmempoolcluster", CLUSTERS),
     ("getmempoolfeeratediagram", CLUSTERS),
+    ("getopenrpcinfo", "use `rpc.discover`, which describes every method"),
     ("getprivatebroadcastinfo", PRIVATE_BROADCAST),
     ("getrawaddrman", ADDRESS_TABLES),
     ("getunconfirmedbalance", "also removed from Bitcoin Core; use `getbalances`"),
@@ -279,8 +286,7 @@ mod tests {
         for (name, _) in UNSUPPORTED {
             assert!(core.contains(name), "{name} is not a Bitcoin Core method");
         }
-        let implemented = by_category().into_iter().flat_map(|(_, methods)| methods);
-        for method in implemented.filter(|method| method.name != "rpc.discover") {
+        for method in by_category().into_iter().flat_map(|(_, methods)| methods) {
             let is_ours = method.description.starts_with("Quarry: ");
             assert_eq!(is_ours, !core.contains(method.name), "{}", method.name);
         }

@@ -1,6 +1,10 @@
 //! Compatibility with Bitcoin Core clients: required result fields and error wording. The cases
 //! come from Core's functional tests that apply to P2PKH.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bitcoin::bip32::DerivationPath;
+use bitcoin::psbt::raw::{Key, ProprietaryKey};
 use quarry_wallet::{KdfParams, Wallet};
 use serde_json::{Value, json};
 
@@ -131,6 +135,60 @@ fn errors_use_bitcoin_core_wording() {
 }
 
 #[test]
+fn outpoint_errors_name_the_member_and_its_fault() {
+    let node = Node::new();
+    node.mine_to_wallet("", 1);
+    let txid = "00".repeat(32);
+    for (outpoint, code, expected) in [
+        (json!(txid), -3, "type string is not of expected type object"),
+        (json!({ "vout": 0 }), -3, "Missing txid"),
+        (json!({ "txid": txid }), -3, "Missing vout"),
+        (json!({ "txid": 1, "vout": 0 }), -3, "type number for field txid is not"),
+        (json!({ "txid": txid, "vout": "0" }), -3, "type string for field vout is not"),
+        (json!({ "txid": txid, "vout": -1 }), -8, "vout cannot be negative"),
+        (json!({ "txid": txid, "vout": 1_u64 << 32 }), -8, "vout is out of range"),
+    ] {
+        assert_rejected(&node, "gettxspendingprevout", json!([[outpoint]]), code, expected);
+        assert_rejected(&node, "lockunspent", json!([false, [outpoint]]), code, expected);
+    }
+}
+
+#[test]
+fn decodepsbt_shows_the_fields_that_other_programs_add() {
+    // The master key of BIP32's first test vector.
+    const XPUB: &str = "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1\
+        Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8";
+    let node = Node::new();
+    let create = |version: u8| {
+        let input = json!({ "txid": "11".repeat(32), "vout": 0 });
+        node.call("createpsbt", json!([[input], { EXTERNAL_ADDRESS: 1 }, 0, true, 2, version]))
+    };
+    let bytes = STANDARD.decode(create(0).as_str().expect("string")).expect("Base64");
+    let mut psbt = bitcoin::Psbt::deserialize(&bytes).expect("a PSBT");
+    let origin = ([1, 2, 3, 4].into(), DerivationPath::master());
+    psbt.xpub.insert(XPUB.parse().expect("an xpub"), origin);
+    let proprietary = ProprietaryKey { prefix: vec![0xaa], subtype: 7, key: vec![0xbb] };
+    psbt.proprietary.insert(proprietary.clone(), vec![1]);
+    psbt.outputs[0].proprietary.insert(proprietary, vec![2]);
+    psbt.unknown.insert(Key { type_value: 0xf0, key: vec![0xcc] }, vec![3]);
+    psbt.inputs[0].unknown.insert(Key { type_value: 0xf1, key: Vec::new() }, vec![4]);
+
+    let decoded = node.call("decodepsbt", json!([STANDARD.encode(psbt.serialize())]));
+    let xpub = json!({ "xpub": XPUB, "master_fingerprint": "01020304", "path": "m" });
+    assert_eq!(decoded["global_xpubs"], json!([xpub]));
+    let field = |value: &str| json!([{ "identifier": "aa", "subtype": 7, "key": "fc01aa07bb", "value": value }]);
+    assert_eq!(decoded["proprietary"], field("01"));
+    assert_eq!(decoded["outputs"], json!([{ "proprietary": field("02") }]));
+    assert_eq!(decoded["unknown"], json!({ "f0cc": "03" }));
+    assert_eq!(decoded["inputs"], json!([{ "unknown": { "f1": "04" } }]));
+
+    let version_2 = node.call("decodepsbt", json!([create(2)]));
+    assert_eq!(version_2["unknown"], json!({}), "the fields of BIP370 are known");
+    assert_eq!(version_2["inputs"][0].get("unknown"), None);
+    assert_eq!(version_2["outputs"][0].get("unknown"), None);
+}
+
+#[test]
 fn locked_wallet_errors_use_bitcoin_core_wording() {
     let node = Node::without_wallet();
     let path = node.dir.path().join("wallet.json");
@@ -193,6 +251,7 @@ fn results_have_the_fields_that_clients_require() {
     let listed = node.wallet_call("", "listtransactions", json!(["*", 100]));
     for entry in listed.as_array().expect("array") {
         assert_eq!(entry["abandoned"], json!(false), "{entry}");
+        assert_eq!(entry["alternate_wtxids"], json!([]), "{entry}");
     }
     let output = node.call("gettxout", json!([txid, 0]))["scriptPubKey"].clone();
     let decoded = node.call("decodescript", json!([output["hex"]]));
@@ -215,6 +274,7 @@ fn results_have_the_fields_that_clients_require() {
 
     let descriptor = format!("addr({})", mine.as_str().expect("string"));
     let made = node.call("generateblock", json!([descriptor, []]));
+    assert_eq!(node.call("getmininginfo", json!([]))["bestblockhash"], made["hash"]);
     let block = node.call("getblock", json!([made["hash"], 2]));
     assert_eq!(block["tx"][0]["vout"][0]["scriptPubKey"]["address"], mine);
 }

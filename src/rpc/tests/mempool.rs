@@ -265,6 +265,46 @@ fn set_fee_estimate_is_reported_and_paid_until_it_is_cleared() {
 }
 
 #[test]
+fn fee_estimate_comes_only_from_the_requested_estimator() {
+    let node = Node::regtest();
+    node.call("setfeeestimate", json!([2]));
+    let estimate = |options: Value| node.call("estimatesmartfee", json!([6, "unset", options]));
+    let automatic = estimate(Value::Null);
+    assert_eq!(automatic["feerate"].to_string(), "0.00002000");
+    assert_eq!(automatic["estimator"], "block_policy");
+    assert_eq!(estimate(json!({ "fee_rate_estimator": "AUTO", "verbosity": 2 })), automatic);
+    assert_eq!(
+        estimate(json!({ "fee_rate_estimator": "block_policy" })),
+        json!({ "feerate": automatic["feerate"], "blocks": 6 })
+    );
+    assert_eq!(
+        estimate(json!({ "fee_rate_estimator": "mempool_policy" })),
+        json!({ "errors": ["This node has no mempool_policy estimator"], "blocks": 6 })
+    );
+    let unknown = json!([6, "unset", { "fee_rate_estimator": "block" }]);
+    assert_eq!(node.code("estimatesmartfee", unknown), -8);
+}
+
+#[test]
+fn every_virtual_size_is_the_serialized_size() {
+    let node = Node::new();
+    let (parent, child) = family(&node);
+    let txid = parent.txid().to_string();
+    let tested = node.call("testmempoolaccept", json!([[hex(&parent)]]));
+    let submitted = node.call("submitpackage", json!([[hex(&parent), hex(&child)]]));
+    let entry = node.call("getmempoolentry", json!([txid]));
+    for result in [&tested[0], &submitted["tx-results"][&txid], &entry] {
+        for key in ["vsize", "vsize_bip141", "vsize_adjusted"] {
+            assert_eq!(result[key], parent.encoded_len(), "{key} in {result}");
+        }
+    }
+    let decoded = |txid| node.call("getrawtransaction", json!([txid, 1]));
+    assert_eq!(decoded(parent.txid())["vsize_adjusted"], parent.encoded_len());
+    let confirmed = parent.inputs[0].previous_output.txid;
+    assert_eq!(decoded(confirmed).get("vsize_adjusted"), None);
+}
+
+#[test]
 fn fee_estimate_can_be_set_only_on_regtest() {
     let node = Node::new();
     assert_eq!(node.code("setfeeestimate", json!([5])), -1);

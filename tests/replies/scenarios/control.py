@@ -29,6 +29,8 @@ def fee_estimates(node: Client) -> None:
     for rate in [[12.345], ["0"], [None], [2], [], [-1], [0.0001]]:
         node.each("setfeeestimate", rate)
         node.each("estimatesmartfee", [1], [1008, "CONSERVATIVE"])
+        for estimator in ["auto", "block_policy", "mempool_policy", "x"]:
+            node.attempt("estimatesmartfee", 6, None, {"fee_rate_estimator": estimator})
     node.each("estimatesmartfee", [0], [1009], [-1], [6, "x"], [6, "unset"], [6, None])
 
 

@@ -221,7 +221,8 @@ fn getdeploymentinfo(call: &Call<'_>) -> RpcResult<GetDeploymentInfo> {
         ("segwit", never()),
         ("taproot", never()),
     ]);
-    Ok(GetDeploymentInfo { hash, height, deployments })
+    let script_flags = vec!["CHECKLOCKTIMEVERIFY", "CHECKSEQUENCEVERIFY", "DERSIG"];
+    Ok(GetDeploymentInfo { hash, height, script_flags, deployments })
 }
 
 fn getchaintips(call: &Call<'_>) -> RpcResult<Vec<ChainTipEntry>> {

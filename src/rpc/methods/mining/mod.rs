@@ -142,6 +142,7 @@ fn mining_info(call: &Call<'_>, mempool_count: usize) -> GetMiningInfo {
     let next_bits = required_bits(reader.spec(), &parent, next_time).bits;
     GetMiningInfo {
         blocks: tip.height,
+        bestblockhash: tip.hash,
         bits: tip.header.bits.to_string(),
         difficulty: difficulty(tip.header.bits),
         target: core_types::target(tip.header.bits),

@@ -82,6 +82,8 @@ fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAc
     match response {
         Ok(accepted) => {
             entry.vsize = Some(accepted.size);
+            entry.vsize_bip141 = entry.vsize;
+            entry.vsize_adjusted = entry.vsize;
             entry.fees = Some(individual_fees(txid, accepted));
         }
         Err(error) => {
@@ -165,7 +167,15 @@ fn package_entry(
         // fee.
         Some(_) | None => PackageFees::Known(BaseFee { base: DecimalAmount(accepted.fee) }),
     };
-    PackageEntry { txid: *txid, vsize: Some(accepted.size), fees: Some(fees), error: None }
+    let vsize = Some(accepted.size);
+    PackageEntry {
+        txid: *txid,
+        vsize,
+        vsize_bip141: vsize,
+        vsize_adjusted: vsize,
+        fees: Some(fees),
+        error: None,
+    }
 }
 
 /// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.

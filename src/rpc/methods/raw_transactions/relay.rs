@@ -102,6 +102,7 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult<JsonText<GetRawTransactionRes
     let spent = if verbosity >= 2 { spent_coins(&located)? } else { None };
     let tx_view = TxView { tx: &located.tx, txid, spent: spent.as_deref(), with_prevouts: true };
     let mut result = core_types::raw_transaction(&tx_view, call.context.spec().address_version);
+    result.vsize_adjusted = located.position.is_none().then_some(result.decoded.size);
     if let Some(position) = located.position
         && let Some(info) = located.view.header_info(&position.block)
     {

@@ -81,7 +81,7 @@ fn add_prevtx(coins: &mut HashMap<OutPoint, Coin>, entry: &Value) -> Result<(), 
         }
     }
 
-    let outpoint = outpoint(fields)?;
+    let outpoint = outpoint(entry)?;
     let pubkey_hash = parse_p2pkh_script(&entry["scriptPubKey"]).ok_or_else(|| {
         let message = "scriptPubKey must be a hex-encoded P2PKH script";
         RpcError::new(code::DESERIALIZATION_ERROR, message)

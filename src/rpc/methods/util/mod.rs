@@ -26,6 +26,21 @@ pub(crate) const ESTIMATE_MODE: Param = optional(
 )
 .with_default(DefaultValue::Text("unset"));
 
+/// The `fee_rate_estimator` that leaves the choice to the node.
+const AUTO: &str = "auto";
+/// The estimator that learns from confirmed transactions, which is the node's only one.
+const BLOCK_POLICY: &str = "block_policy";
+/// Bitcoin Core's second estimator, which looks at the current mempool.
+const MEMPOOL_POLICY: &str = "mempool_policy";
+
+const FEE_RATE_ESTIMATOR: Param = optional(
+    "fee_rate_estimator",
+    Kind::Text,
+    "\"auto\" or \"block_policy\", which give the same estimate, or \"mempool_policy\", which \
+     gives none",
+)
+.with_default(DefaultValue::Text(AUTO));
+
 pub(crate) static METHODS: &[&AnyMethod] = &[
     &descriptors::DERIVEADDRESSES,
     &descriptors::GETDESCRIPTORINFO,
@@ -47,6 +62,10 @@ pub(crate) const ESTIMATESMARTFEE: Method<EstimateSmartFee> = Method {
             "The confirmation target in blocks (1 to 1008); targets above 48 are treated as 48",
         ),
         ESTIMATE_MODE,
+        optional("options", Kind::Object, "Estimator options").with_options(&[&[
+            FEE_RATE_ESTIMATOR,
+            optional("verbosity", Kind::Integer, "Ignored: there are no mempool health statistics"),
+        ]]),
     ],
     description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target \
         blocks. If no transaction met that target, estimates for the shortest target that was \
@@ -97,19 +116,37 @@ fn estimatesmartfee(call: &Call<'_>) -> RpcResult<EstimateSmartFee> {
     let target: u32 = call.args.required_integer("conf_target")?;
     let target = conf_target(Some(target.into()))?;
     check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
+    let estimator = requested_estimator(call)?;
+    let failure = |reason| EstimateSmartFee {
+        feerate: None,
+        estimator: None,
+        errors: Some(vec![reason]),
+        blocks: target,
+    };
+    if estimator == MEMPOOL_POLICY {
+        return Ok(failure("This node has no mempool_policy estimator"));
+    }
     let block_size = call.context.reader().spec().max_block_size;
     match call.context.mempool.estimate_fee_blocking(target, block_size)? {
         Some(estimate) => Ok(EstimateSmartFee {
             feerate: Some(DecimalAmount(capped_amount(estimate.rate))),
+            estimator: (estimator == AUTO).then_some(BLOCK_POLICY),
             errors: None,
             blocks: estimate.blocks,
         }),
-        None => Ok(EstimateSmartFee {
-            feerate: None,
-            errors: Some(vec!["Insufficient data or no feerate found"]),
-            blocks: target,
-        }),
+        None => Ok(failure("Insufficient data or no feerate found")),
     }
+}
+
+/// Reads the [`FEE_RATE_ESTIMATOR`] option, in any letter case.
+fn requested_estimator(call: &Call<'_>) -> Result<&'static str, RpcError> {
+    let name = call.args.options("options")?.text_or_default(FEE_RATE_ESTIMATOR.name)?;
+    let estimators = [AUTO, BLOCK_POLICY, MEMPOOL_POLICY];
+    estimators.into_iter().find(|known| known.eq_ignore_ascii_case(name)).ok_or_else(|| {
+        RpcError::invalid_parameter(format!(
+            "Invalid fee_rate_estimator: expected {AUTO}, {BLOCK_POLICY} or {MEMPOOL_POLICY}"
+        ))
+    })
 }
 
 fn setfeeestimate(call: &Call<'_>) -> RpcResult<()> {

@@ -151,13 +151,7 @@ fn lockunspent(call: &Call<'_>) -> RpcResult<Success> {
 
 /// Parses `[{"txid": …, "vout": …}, …]`.
 fn parse_outpoints(list: &[Value]) -> Result<Vec<OutPoint>, RpcError> {
-    let parse = |value: &Value| {
-        let fields = value.as_object().ok_or_else(|| {
-            RpcError::wrong_type("each outpoint must be an object with txid and vout")
-        })?;
-        outpoint(fields)
-    };
-    list.iter().map(parse).collect()
+    list.iter().map(outpoint).collect()
 }
 
 fn listlockunspent(call: &Call<'_>) -> RpcResult<Vec<LockedOutputEntry>> {

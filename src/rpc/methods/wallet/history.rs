@@ -255,6 +255,7 @@ impl<'a, 'w> HistoryView<'a, 'w> {
             trusted: None,
             txid: tx.txid,
             wtxid: tx.txid,
+            alternate_wtxids: Vec::new(),
             mempoolconflicts: tx_store.mempool_conflicts(&tx.txid),
             walletconflicts: tx_store.wallet_conflicts(tx),
             replaced_by_txid: sent.and_then(|sent| sent.replaced_by),

@@ -140,6 +140,8 @@ pub struct WalletTransaction {
     pub(crate) txid: Txid,
     /// Equal to `txid`, because transactions have no witness.
     pub(crate) wtxid: Txid,
+    /// Always empty: without witnesses, a transaction has no variants with the same `txid`.
+    pub(crate) alternate_wtxids: Vec<Txid>,
     /// The ids of the mempool transactions that conflict with this transaction or its ancestors.
     pub(crate) mempoolconflicts: BTreeSet<Txid>,
     /// The ids of the other wallet transactions that spend one of this transaction's inputs.

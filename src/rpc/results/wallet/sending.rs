@@ -72,10 +72,10 @@ pub(crate) struct SendToAddress {
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
 pub(crate) enum FeeReason {
     /// The caller gave the rate.
-    #[serde(rename = "None")]
+    #[serde(rename = "User Specified Fee")]
     Explicit,
     /// The fee estimator chose the rate for the caller's confirmation target.
-    #[serde(rename = "Target 85% Threshold")]
+    #[serde(rename = "Fee Rate Estimator")]
     Estimate,
     /// The mempool's minimum applies, because there is no estimate or the estimate is lower.
     #[serde(rename = "Mempool Min Fee")]

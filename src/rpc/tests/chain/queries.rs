@@ -93,6 +93,8 @@ fn getchaintxstats_counts_transactions_in_a_window() {
     assert!(node.call("getdifficulty", json!([])).is_number());
     let deployments = node.call("getdeploymentinfo", json!([]));
     assert_eq!(deployments["deployments"]["csv"]["active"], json!(true));
+    let flags = json!(["CHECKLOCKTIMEVERIFY", "CHECKSEQUENCEVERIFY", "DERSIG"]);
+    assert_eq!(deployments["script_flags"], flags);
     assert_eq!(node.call("verifychain", json!([4, 0])), json!(true));
     let third = node.call("getblock", json!([block.hash(), 3]));
     assert_eq!(third["tx"][1]["vin"][0]["prevout"]["value"].to_string(), "50.00000000");

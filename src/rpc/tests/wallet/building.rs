@@ -291,10 +291,10 @@ fn fee_reason_names_the_source_of_the_rate() {
         call(&node, "sendtoaddress", params)["fee_reason"].take()
     };
     assert_eq!(reason(json!({})), "Fallback fee");
-    assert_eq!(reason(json!({ "fee_rate": 2 })), "None");
+    assert_eq!(reason(json!({ "fee_rate": 2 })), "User Specified Fee");
     mine(&node, 12);
     assert!(node.call("estimatesmartfee", json!([6]))["feerate"].is_number());
-    assert_eq!(reason(json!({ "conf_target": 6 })), "Target 85% Threshold");
+    assert_eq!(reason(json!({ "conf_target": 6 })), "Fee Rate Estimator");
 }
 
 #[test]
