@@ -135,7 +135,7 @@ fn errors_use_bitcoin_core_wording() {
 }
 
 #[test]
-fn outpoint_errors_name_the_member_and_its_fault() {
+fn outpoint_errors_name_the_invalid_member() {
     let node = Node::new();
     node.mine_to_wallet("", 1);
     let txid = "00".repeat(32);
@@ -176,7 +176,10 @@ fn decodepsbt_shows_the_fields_that_other_programs_add() {
     let decoded = node.call("decodepsbt", json!([STANDARD.encode(psbt.serialize())]));
     let xpub = json!({ "xpub": XPUB, "master_fingerprint": "01020304", "path": "m" });
     assert_eq!(decoded["global_xpubs"], json!([xpub]));
-    let field = |value: &str| json!([{ "identifier": "aa", "subtype": 7, "key": "fc01aa07bb", "value": value }]);
+    let field = |value: &str| {
+        let key = "fc01aa07bb";
+        json!([{ "identifier": "aa", "subtype": 7, "key": key, "value": value }])
+    };
     assert_eq!(decoded["proprietary"], field("01"));
     assert_eq!(decoded["outputs"], json!([{ "proprietary": field("02") }]));
     assert_eq!(decoded["unknown"], json!({ "f0cc": "03" }));
