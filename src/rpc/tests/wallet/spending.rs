@@ -125,7 +125,7 @@ fn sendmany_send_and_sendall_respect_coin_control() {
         ("sendall", json!([[]]), -8),
         (
             "sendall",
-            json!({ "recipients": [other], "options": { "inputs": kept, "minconf": 0 } }),
+            json!({ "recipients": [other], "options": { "inputs": kept, "minconf": 1 } }),
             -8,
         ),
         (
