@@ -226,6 +226,10 @@ fn simulated_difficulty_follows_a_real_run_after_the_hash_rate_rises() {
     workspace.network(&format!("{line} --simulate --finds real/blocks.csv --out model"), 0);
     let [real, model] = ["real", "model"].map(|out| column(&workspace, out, "difficulty"));
     assert_eq!(real.len(), model.len());
+    // The replay's clock starts when the real nodes began to mine.
+    let started = workspace.json("real/summary.json")["mining_started"].as_f64().unwrap();
+    let [found, replayed] = ["real", "model"].map(|out| column(&workspace, out, "found_at")[24]);
+    assert!(started > 0.0 && (found - started - replayed).abs() < 1e-5, "{found} {replayed}");
     // Each second of difference between the timestamps and the finds is a factor of 2^(1/12). The
     // setup block's timestamp is earlier than the start, by more on a busy machine.
     let ratios =

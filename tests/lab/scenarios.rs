@@ -88,7 +88,7 @@ impl Workspace {
         let summary = self.json(&format!("{out}/summary.json"));
         let rows = self.rows(
             &format!("{out}/blocks.csv"),
-            "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty",
+            "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty,mining_started",
         );
         let blocks = Vec::from_iter(rows.into_iter().map(|row| Block {
             hash: row[0].clone(),

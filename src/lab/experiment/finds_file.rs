@@ -16,8 +16,8 @@ use quarry_core::util::format;
 use quarry_core::util::input::{clean, read_text};
 use quarry_sim::error::LabError;
 use quarry_sim::model::names::NodeNames;
-use quarry_sim::model::spreadsheet::{decimal_mark, number, shown, whole};
-use quarry_sim::model::table::{LineError, Table};
+use quarry_sim::model::spreadsheet::{shown, whole};
+use quarry_sim::model::table::{Column, Kind, LineError, Table};
 use quarry_sim::report::state::digest;
 use quarry_sim::scenario::Scenario;
 use quarry_sim::simulator::GivenFind;
@@ -25,17 +25,17 @@ use unicode_normalization::UnicodeNormalization;
 
 const TIME: &str = "found_at";
 const MINER: &str = "miner";
+/// The time at which the scenario started. In the `blocks.csv` of a real run, that is after 0.
+const START: &str = "mining_started";
 /// Maximum size of the file, which is read into memory: about 1.5 million rows of a `blocks.csv`.
 const MAX_BYTES: u64 = 256 << 20;
 /// Maximum number of finds. Each run that is in progress holds a copy.
 const MAX_FINDS: usize = 10_000_000;
-/// The latest time, in seconds. The simulator's clock ends soon after it.
-const MAX_SECONDS: f64 = 4e12;
+/// The latest time. The simulator's clock ends soon after it.
+const MAX_TIME: Duration = Duration::from_secs(4_000_000_000_000);
 /// If the first find comes more than this many mean intervals after time 0, the times must have
 /// another origin.
 const LATE_START: u32 = 30;
-/// The times of a real run include the start of its nodes, which takes less than this.
-const MAX_START: Duration = Duration::from_secs(600);
 /// The number of node names that the error for an unknown miner lists.
 const EXAMPLE_NAMES: usize = 5;
 
@@ -58,8 +58,6 @@ pub(super) struct FindsFile {
     /// Each miner as the file gives it, with the first line that has it.
     miners: IndexMap<String, u64>,
     header_line: u64,
-    /// Whether the file has a `hash` column, as the `blocks.csv` of an earlier run does.
-    has_hashes: bool,
 }
 
 impl FindsFile {
@@ -74,13 +72,7 @@ impl FindsFile {
     }
 
     fn parse(path: String, text: &str) -> Result<Self, LabError> {
-        let mut file = Self {
-            path,
-            finds: Vec::new(),
-            miners: IndexMap::new(),
-            header_line: 1,
-            has_hashes: Table::header(text, [&["hash"], &[TIME]]).is_ok(),
-        };
+        let mut file = Self { path, finds: Vec::new(), miners: IndexMap::new(), header_line: 1 };
         file.add_rows(text).map_err(|problem| file.error(problem))?;
         file.finds.sort_by_key(|find| find.time);
         file.check_duplicates()?;
@@ -92,8 +84,8 @@ impl FindsFile {
         for simultaneous in self.finds.chunk_by(|a, b| a.time == b.time) {
             if simultaneous.len() > 1 && !simultaneous.iter().all_unique() {
                 let message = format!(
-                    "several rows at {} s are the same; remove the duplicates or, if each is a \
-                     block, add a column that numbers the rows",
+                    "several rows at {} s are the same in every column, so they can be one block \
+                     or several",
                     simultaneous[0].time.as_secs_f64()
                 );
                 return Err(self.error((self.header_line, message)));
@@ -108,15 +100,14 @@ impl FindsFile {
 
     /// Parses the rows of `text` into `finds` and `miners`, in the order of the file.
     fn add_rows(&mut self, text: &str) -> Result<(), LineError> {
-        let (table, [time_column, miner_column]) = Table::find(text, [&[TIME], &[MINER]])?;
-        let time_of =
-            |row: &StringRecord| clean(row.get(time_column).unwrap_or_default()).to_owned();
+        let (table, [_, miner_column]) = Table::find(text, [&[TIME], &[MINER]])?;
+        let [found_at, start] = Column::find(&table, [(TIME, Kind::Time), (START, Kind::Time)])?
+            .map(|column| column.with_default_unit(&table));
         // A row that starts with `#` need not be a comment, because a miner's name can start with
         // `#` too. The row counts as data if its time starts with a digit.
-        let is_data = |row: &StringRecord| time_of(row).starts_with(|c: char| c.is_ascii_digit());
-        // This first pass only detects the decimal mark. The loop below reports malformed rows.
-        let times = table.body(is_data).flatten().map(|(line, row)| (line, time_of(&row)));
-        let mark = decimal_mark(times, table.delimiter)?;
+        let is_data = |row: &StringRecord| {
+            found_at.text(row).is_some_and(|time| time.starts_with(|c: char| c.is_ascii_digit()))
+        };
         self.header_line = table.line;
 
         let hasher = RandomState::new();
@@ -125,21 +116,11 @@ impl FindsFile {
             if self.finds.len() == MAX_FINDS {
                 return Err((line, format!("a file can have at most {MAX_FINDS} finds")));
             }
-            let time_cell = row.get(time_column).unwrap_or_default();
-            let seconds = number(clean(time_cell), mark);
-            let Some(seconds) = seconds.filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds))
-            else {
-                let message = format!(
-                    "invalid {TIME} {}: expected the seconds since the start, such as 12{mark}5",
-                    shown(time_cell)
-                );
-                return Err((line, message));
-            };
-
+            let time = time_since_start(&row, &found_at, &start).map_err(|error| (line, error))?;
             let miner_cell = row.get(miner_column).unwrap_or_default();
             let miner = self.miners.entry(miner_cell.trim().to_owned());
             self.finds.push(Find {
-                time: Duration::from_micros((seconds * 1e6).round() as u64),
+                time,
                 miner: miner.index(),
                 row_hash: hasher.hash_one(row.as_slice()),
             });
@@ -191,13 +172,12 @@ impl FindsFile {
         let last = self.finds[self.finds.len() - 1].time;
         let block_time = scenario.config.block_time.unwrap_or(Duration::from_secs(1));
         let interval = ((last - first) / self.count()).max(block_time);
-        let is_start_of_real_run = self.has_hashes && first < MAX_START;
-        if first / LATE_START <= interval || is_start_of_real_run {
+        if first / LATE_START <= interval {
             return Ok(());
         }
         let message = format!(
             "the first find is at {} s, and that wait would count in the mean interval and in all \
-             rates; subtract the time of the start from each {TIME}",
+             rates; {TIME} counts from the start of the scenario",
             first.as_secs_f64()
         );
         Err(self.error((self.header_line, message)))
@@ -209,6 +189,19 @@ impl FindsFile {
         let given = |find: &Find| GivenFind { time: find.time, miner: nodes[find.miner] };
         Ok(self.finds.iter().map(given).collect())
     }
+}
+
+/// Returns the time of a row's find on the clock of the simulator, which counts microseconds.
+fn time_since_start(
+    row: &StringRecord,
+    found_at: &Column,
+    start: &Column,
+) -> Result<Duration, String> {
+    let time = found_at.duration(row)?.filter(|time| *time <= MAX_TIME);
+    let time = time.ok_or_else(|| found_at.invalid(row))?;
+    let start = start.duration(row)?.unwrap_or_default();
+    let time = time.checked_sub(start).ok_or_else(|| format!("{TIME} is before {START}"))?;
+    Ok(Duration::from_micros(((time.as_nanos() + 500) / 1_000) as u64))
 }
 
 /// Returns the error message for a miner that is none of the nodes.
@@ -254,9 +247,10 @@ mod tests {
             ("", "1,0\n1,1\n1,0", "rows at 1 s are the same"),
             (",hash", "1,0,aa\n1,0,bb", "found by n0"),
             ("", "30,0\n31,0", "found by n0"),
-            ("", "40,0\n41,0", "subtract the time of the start"),
-            (",hash", "40,0,aa\n41,0,bb", "found by n0"),
-            (",hash", "1700000000,0,aa\n1700000600,0,bb", "subtract"),
+            ("", "40,0\n41,0", "counts from the start"),
+            (",mining_started", "40,0,39\n41,0,39", "found by n0"),
+            (",mining_started", "1,0,39", "found_at is before mining_started"),
+            (",hash", "1700000000,0,aa\n1700000600,0,bb", "counts from the start"),
         ] {
             let found = first_miner(format!("found_at,miner{more_columns}\n{rows}"));
             let found = found.unwrap_or_else(|error| error.to_string());
@@ -295,6 +289,11 @@ mod tests {
             "Finds,,\n\n Miner , x, Found At,\n\n2,\"a\nb\",\"1,234.000001\"\n,,\n \
              \"alice\" ,, .5 ,,\n",
             "\"found_at\",\"miner\"\n\"0,5\",\"1\"\n# note\n\"1234,000001\",\"2\"\n",
+            "Found at (ms),Miner\n500,1\n1234000.001,2",
+            "found_at_s,miner\n500 ms,1\n0:20:34.000001,2",
+            "Finds of a run with 50 ms\nfound_at,miner\n0.5,1\n1234.000001,2",
+            "```csv\nfound_at,miner\nµs,\n500000,1\n1234000001,2\n```",
+            "miner,found_at,stale,mining_started\n1,0.812345,False,0.312345\n2,1234.312346,1,0.312345",
         ] {
             assert_eq!(read(text), expected, "{text}");
         }
@@ -342,6 +341,8 @@ mod tests {
             ("found_at,miner\n#TODO\n#0,1\n# A, B\n####", "there are no finds"),
             ("found_at,miner\nNaN,1", "line 2: invalid found_at"),
             ("found_at,miner\n1e13,1", "line 2: invalid found_at"),
+            ("Times in ms\nfound_at,miner\n500,1", "line 3: the found_at \"500\" has no unit"),
+            ("found_at_s,miner\nms,\n500,1", "another unit in the row below"),
             ("found_at,miner\n,1", "line 2: invalid found_at"),
             ("found_at;miner\n0,5;1\n1.5;1", "line 3: invalid found_at \"1.5\""),
             ("found_at;miner\n1.234;1", "line 2: \"1.234\" can have decimals"),

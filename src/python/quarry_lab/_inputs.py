@@ -113,9 +113,13 @@ def csv_text(keys: Sequence[str], rows: Sequence[Any]) -> str:
 def graph_files(graph: Graph) -> dict[str, str]:
     if not hasattr(graph, "edges"):
         raise ScenarioError(f"graph must be a NetworkX graph, not {type(graph).__name__}; give a file as set={{'links': PATH}}")
+    nodes = list(graph.nodes(data=True))
+    # NetworkX's threshold graphs decide on their links by a `weight` beside each position.
+    if all("pos" in attributes for _, attributes in nodes):
+        nodes = [(node, {key: value for key, value in attributes.items() if key != "weight"}) for node, attributes in nodes]
     return {
         "links.csv": csv_text(["source", "target"], list(graph.edges(data=True))),
-        "nodes.csv": csv_text(["id"], list(graph.nodes(data=True))),
+        "nodes.csv": csv_text(["id"], nodes),
     }
 
 

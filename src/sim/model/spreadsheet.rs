@@ -4,15 +4,13 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
-use quarry_core::util::input::{clean, excerpt, quoted, truncate};
+use quarry_core::util::input::{clean, excerpt};
 
 /// The number of rows that are searched for the header. Other rows, such as a title, may precede
 /// it.
 pub(crate) const MAX_HEADER_ROW: usize = 20;
 /// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
 pub(crate) const MAX_ROW_BYTES: u64 = 8_000_000;
-/// Maximum number of characters of a header that an error shows.
-const MAX_SHOWN_HEADER: usize = 400;
 /// The most characters of a whole number with a thousands separator, as in `100,000`. With a higher
 /// limit, an IP address could be mistaken for a number.
 const MAX_GROUPED: usize = 7;
@@ -43,12 +41,6 @@ pub fn shown(cell: &str) -> String {
     format!("{:?}", excerpt(cell))
 }
 
-/// Joins, shortens and quotes a header for an error message.
-pub(crate) fn shown_header(headings: &[String], delimiter: u8) -> String {
-    let header = headings.join(&char::from(delimiter).to_string());
-    quoted(truncate(&header, MAX_SHOWN_HEADER))
-}
-
 /// Whether a cell says that there is no value, as people, R, pandas, Julia and databases write that.
 pub(crate) fn is_missing(cell: &str) -> bool {
     const MARKS: [&str; 13] =
@@ -67,11 +59,18 @@ pub(crate) fn is_error(cell: &str) -> bool {
     is_code || is_overflow
 }
 
+/// Whether a line is the fence around a table that was copied from a Markdown page.
+pub(crate) fn is_fence(line: &str) -> bool {
+    let line = line.trim();
+    let language = line.strip_prefix("```").or(line.strip_prefix("~~~"));
+    language.is_some_and(|language| language.chars().all(|c| c.is_ascii_alphabetic()))
+}
+
 /// Whether a row is a comment. A row of data can start with `#` too, if a formula in it has failed.
 pub(crate) fn is_comment(row: &StringRecord) -> bool {
     let first = &row[0];
     if !clean(first).starts_with('#') {
-        return false;
+        return is_fence(row.as_slice());
     }
     let has_other_cells = row.iter().skip(1).any(|cell| !clean(cell).is_empty());
     // A single word in capitals, such as `#TODO`, is a comment unless it has an error's punctuation.
@@ -103,7 +102,7 @@ pub(crate) fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
 }
 
 /// The rows that are not blank, each with its line number, counted from 1.
-pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecord)> {
+pub(crate) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecord)> {
     // Records of any length are allowed and the text is UTF-8, so reading cannot fail.
     reader(text.as_bytes(), delimiter)
         .into_records()
@@ -119,7 +118,7 @@ pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecor
 }
 
 /// Parses a finite number whose decimal mark is `mark`. It may have thousands separators.
-pub fn number(text: &str, mark: char) -> Option<f64> {
+pub(crate) fn number(text: &str, mark: char) -> Option<f64> {
     // A shortcut for the plain cells of a large file.
     if mark == '.'
         && let Ok(number) = text.parse::<f64>()
@@ -167,26 +166,26 @@ pub fn whole(cell: &str) -> Option<usize> {
 /// A number such as `1,234` can be read in two ways, so the first cell with only one reading
 /// decides. If there is none, the mark is `,` for the delimiter `;`, and `.` otherwise. In that
 /// case an ambiguous cell that has the other mark is an error, which is returned as the cell's
-/// position `P` and a message.
-pub fn decimal_mark<P>(
-    cells: impl Iterator<Item = (P, String)>,
+/// line and a message.
+pub(crate) fn decimal_mark(
+    cells: impl Iterator<Item = (u64, String)>,
     delimiter: u8,
-) -> Result<char, (P, String)> {
+) -> Result<char, (u64, String)> {
     let usual = if delimiter == b';' { ',' } else { '.' };
     let mut ambiguous = None;
-    for (position, cell) in cells.filter(|(_, cell)| cell.contains(['.', ','])) {
+    for (line, cell) in cells.filter(|(_, cell)| cell.contains(['.', ','])) {
         match (number(&cell, '.'), number(&cell, ',')) {
             (Some(_), None) => return Ok('.'),
             (None, Some(_)) => return Ok(','),
             (point, comma) if point != comma && !cell.contains(usual) => {
-                ambiguous.get_or_insert_with(|| (position, shown(&cell)));
+                ambiguous.get_or_insert_with(|| (line, shown(&cell)));
             }
             _ => {}
         }
     }
-    let Some((position, cell)) = ambiguous else {
+    let Some((line, cell)) = ambiguous else {
         return Ok(usual);
     };
     let remedy = "save the numbers without separators, and not with three decimals";
-    Err((position, format!("{cell} can have decimals or a thousands separator; {remedy}")))
+    Err((line, format!("{cell} can have decimals or a thousands separator; {remedy}")))
 }

@@ -35,7 +35,7 @@ pub(super) const SWEEP_FILES: [&str; 4] = [SUMMARY, REPORT, RESULTS, RUNS];
 
 pub(super) const ARRIVAL_COLUMNS: &str = "hash,node,seen_at";
 pub(super) const BLOCK_COLUMNS: &str =
-    "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty";
+    "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty,mining_started";
 pub(super) const LINK_COLUMNS: &str = "source,target,latency_ms,jitter_ms,bandwidth_mbit";
 pub(super) const NODE_COLUMNS: &str = "name,group,share,region,upload_mbit,download_mbit";
 pub(super) const REORG_COLUMNS: &str = "node,reorged_at,fork_height,disconnected,connected";

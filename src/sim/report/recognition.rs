@@ -17,9 +17,10 @@ use super::state::Marker;
 use crate::model::replay::is_replay;
 
 /// The columns that earlier versions wrote.
-const OLD_BLOCK_COLUMNS: [&str; 2] = [
+const OLD_BLOCK_COLUMNS: [&str; 3] = [
     "hash,parent,height,miner,found_at,stale,transactions",
     "hash,parent,height,miner,found_at,stale,transactions,size,cycle",
+    "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty",
 ];
 const OLD_RESULT_COLUMNS: [&str; 2] = [
     "run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory",

@@ -153,8 +153,10 @@ impl RunFiles {
         };
         for mined in blocks {
             let block = &seen.blocks[mined.block];
+            // A node's clock can put its first block just before the start.
+            let started = seen.started.unwrap_or_default().min(mined.time);
             output.line(format_args!(
-                "{},{},{},{},{:.6},{},{},{},{},{}",
+                "{},{},{},{},{:.6},{},{},{},{},{},{}",
                 seen.hash(mined.block),
                 seen.parent_hash(mined),
                 mined.height,
@@ -164,7 +166,8 @@ impl RunFiles {
                 block.transactions,
                 block.size,
                 self.cycle,
-                (seen.difficulty(mined.work) * 1e6).round() / 1e6
+                (seen.difficulty(mined.work) * 1e6).round() / 1e6,
+                (started * 1e6).round() / 1e6
             ))?;
             self.cycle += u64::from(mined.ends_cycle);
         }

@@ -168,10 +168,10 @@ fn files_list_each_block_and_arrival() {
     let [genesis, one, two, three] = [0, 1, 2, 3].map(hash);
     let formula = r#""'=cmd|""x""""#;
     let expected = format!(
-        "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty\n\
-         {one},{genesis},1,{formula},1.000000,false,1,200,1,1\n\
-         {two},{genesis},1,<b>,2.000000,true,1,200,1,1\n\
-         {three},{one},2,<b>,3.000000,false,1,200,1,1\n"
+        "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty,mining_started\n\
+         {one},{genesis},1,{formula},1.000000,false,1,200,1,1,0\n\
+         {two},{genesis},1,<b>,2.000000,true,1,200,1,1,0\n\
+         {three},{one},2,<b>,3.000000,false,1,200,1,1,0\n"
     );
     assert_eq!(read("blocks.csv"), expected);
     let arrivals = read("arrivals.csv");

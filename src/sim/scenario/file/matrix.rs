@@ -1,16 +1,15 @@
 //! Reads a CSV matrix of latencies, which has the regions in its header and in its first or last column.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use csv::StringRecord;
+use itertools::Itertools;
 use quarry_core::util::input::clean;
 
 use crate::model::limits::YEAR;
 use crate::model::regions::{Region, is_same_name};
-use crate::model::spreadsheet::{
-    MAX_HEADER_ROW, decimal_mark, delimiters, is_comment, is_missing, number, rows, shown,
-};
+use crate::model::spreadsheet::{is_comment, is_missing, shown};
+use crate::model::table::{Column, Kind, LineError, Table, is_truth_value, is_units_row, is_value};
 use crate::model::values::NodeBandwidth;
 
 /// Maximum number of regions. Public tables of cities have about 250.
@@ -18,25 +17,36 @@ const MAX_REGIONS: usize = 500;
 const LAYOUT: &str = "expected a header such as `region,north,south`, and then one row for each \
                       region, such as `north,10,80`";
 
-/// A line and a column, both counted from 1.
-type Position = (u64, usize);
-/// The position of an error, and its message.
-pub(super) type MatrixError = (Position, String);
+/// What is wrong with a matrix. The line and the column count from 1.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct MatrixError {
+    pub(super) line: u64,
+    pub(super) column: Option<usize>,
+    pub(super) message: String,
+}
+
+impl From<LineError> for MatrixError {
+    fn from((line, message): LineError) -> Self {
+        Self { line, column: None, message }
+    }
+}
+
+/// Returns an error about the cell with this index.
+const fn error_at(line: u64, index: usize, message: String) -> MatrixError {
+    MatrixError { line, column: Some(index + 1), message }
+}
+
 /// A row with its line.
 type Row = (u64, StringRecord);
 
-struct Header {
-    delimiter: u8,
-    line: u64,
-    cells: StringRecord,
-}
-
-/// A cell that names a region, or the column below such a cell.
+/// The column of a region.
 #[derive(Clone, Copy)]
 struct Label<'a> {
-    /// The index of the cell in the rows below the header.
     index: usize,
+    /// The heading without its unit.
     name: &'a str,
+    /// The seconds of the unit in the heading.
+    unit: Option<f64>,
 }
 
 /// The latencies as the file gives them. Regions are indexed in the order of their columns.
@@ -47,147 +57,161 @@ struct Cells {
     micros: Vec<Vec<Option<f64>>>,
 }
 
+fn cell(row: &StringRecord, index: usize) -> &str {
+    clean(row.get(index).unwrap_or_default())
+}
+
 /// The cells of a row that are not blank, with their indices.
 fn filled(row: &StringRecord) -> impl Iterator<Item = (usize, &str)> {
     row.iter().map(clean).enumerate().filter(|(_, cell)| !cell.is_empty())
 }
 
-/// The rows below a header, without the comments. The header itself can begin with `#`.
-fn rows_below(text: &str, header: &Header) -> impl Iterator<Item = Row> {
-    rows(text, header.delimiter).filter(move |(line, row)| *line > header.line && !is_comment(row))
+/// Whether a cell is a number. A name such as `5th` or `no` is none.
+fn is_latency(cell: &str) -> bool {
+    Kind::Delay.is_like(cell) || (is_value(cell) && !cell.ends_with(char::is_alphabetic))
+}
+
+/// Whether a cell is no remark.
+fn is_data(cell: &str) -> bool {
+    is_latency(cell) || is_truth_value(cell)
+}
+
+/// The first row of a region below the header.
+fn first_row(table: &Table<'_>) -> Option<StringRecord> {
+    table.rows_below().map(|(_, row)| row).find(|row| !is_comment(row) && !is_units_row(row))
 }
 
 /// Finds the first row that names the region of the row below it or, in a broken file, the first row
 /// with several cells.
-fn find_header(text: &str) -> Option<Header> {
-    let candidates = delimiters(text).flat_map(|delimiter| {
-        rows(text, delimiter)
-            .take(MAX_HEADER_ROW)
-            .filter(|(_, cells)| cells.len() > 1 && !cells[0].starts_with("sep="))
-            .map(move |(line, cells)| Header { delimiter, line, cells })
-    });
-    candidates.min_by_key(|header| {
-        let below = rows_below(text, header).next();
-        let names_next_row = below.is_some_and(|(_, row)| row_label(header, &row).is_some());
-        let is_unlikely = !names_next_row || is_latency(&header.cells[0]);
-        (is_unlikely, header.line)
+fn find_header(text: &str) -> Option<Table<'_>> {
+    let candidates = Table::candidates(text)
+        .filter(|table| table.headings.len() > 1 && !table.headings[0].starts_with("sep="));
+    candidates.min_by_key(|table| {
+        let names_next_row = first_row(table).is_some_and(|row| row_label(table, &row).is_some());
+        let is_unlikely = !names_next_row || is_latency(&table.headings[0]);
+        (is_unlikely, table.line)
     })
 }
 
+/// Whether a heading is the name of a row, with or without a further unit.
+fn is_heading_of(heading: &str, row_name: &str) -> bool {
+    let without_unit = Kind::Delay.split_heading(heading).map(|(name, _)| name);
+    is_same_name(heading, row_name) || without_unit.is_some_and(|name| is_same_name(name, row_name))
+}
+
 /// The first or the last cell of a row, if it names a region of the header.
-fn row_label<'a>(header: &Header, row: &'a StringRecord) -> Option<(usize, &'a str)> {
+fn row_label<'a>(table: &Table<'_>, row: &'a StringRecord) -> Option<(usize, &'a str)> {
     let first = filled(row).next();
     let last = filled(row).last().filter(|(_, cell)| !is_latency(cell));
-    let is_region = |cell: &str| filled(&header.cells).any(|(_, name)| is_same_name(name, cell));
+    let is_region = |cell: &str| table.headings.iter().any(|heading| is_heading_of(heading, cell));
     first.into_iter().chain(last).find(|(_, cell)| is_region(cell))
 }
 
-/// Splits a cell into its number and the microseconds of its unit. Without one, that is milliseconds.
-fn split_unit(cell: &str) -> (&str, f64) {
-    let units = [("ms", 1e3), ("us", 1.0), ("µs", 1.0), ("s", 1e6)];
-    let split = |(unit, micros)| Some((clean(cell.strip_suffix(unit)?), micros));
-    units.into_iter().find_map(split).unwrap_or((cell, 1e3))
-}
-
-fn is_latency(cell: &str) -> bool {
-    let (digits, _) = split_unit(clean(cell));
-    number(digits, '.').or(number(digits, ',')).is_some()
-}
-
-/// Parses a cell as microseconds, with `mark` as the decimal mark. A missing value gives `None`.
-fn latency(cell: &str, mark: char) -> Result<Option<f64>, String> {
-    if is_missing(cell) {
-        return Ok(None);
+/// Returns the seconds of the unit in the heading above the names of the rows, which applies to the
+/// whole matrix.
+fn unit_of_corner(corner: &str) -> Result<Option<f64>, String> {
+    let lowercase = corner.to_lowercase();
+    let mut words = lowercase.split(|c: char| !c.is_alphanumeric());
+    if words.any(|word| word == "rtt" || word == "ping") {
+        return Err(format!("{} means round trips, but a latency is one-way", shown(corner)));
     }
-    let (digits, unit) = split_unit(cell);
-    let micros = number(digits, mark).map(|number| number * unit);
-    match micros.filter(|micros| (0.0..=YEAR.as_micros() as f64).contains(micros)) {
-        Some(micros) => Ok(Some(micros)),
-        None => Err(format!(
-            "invalid latency {}: expected the milliseconds in one direction, such as 12{mark}5",
-            shown(cell)
-        )),
-    }
+    let is_country = corner.contains("US") && !lowercase.contains("latency");
+    Ok(Kind::Delay.split_heading(corner).map(|(_, unit)| unit).filter(|_| !is_country))
 }
 
-/// Returns the columns of the header that are regions. `first_label` is the cell that names the
-/// first row. A column that holds only text, and has no row of its name, is skipped as remarks.
+/// Returns the columns of the header that are regions. The names of the rows are at `label_index`.
+/// A column that holds only text, and has no row of its name, is skipped as remarks.
 fn region_columns<'a>(
-    header: &'a Header,
-    first_label: Label<'_>,
+    table: &'a Table<'_>,
+    label_index: usize,
     body: &[Row],
 ) -> Result<Vec<Label<'a>>, MatrixError> {
-    // R writes no cell above the names of the rows, which shifts the header to the left.
-    let above_labels = header.cells.get(first_label.index);
-    let shift =
-        usize::from(above_labels.is_some_and(|cell| is_same_name(clean(cell), first_label.name)));
-
-    let cells_at = |index| body.iter().filter_map(move |(_, row)| row.get(index)).map(clean);
-    let is_region = |column: Label<'_>| {
-        column.index != first_label.index
-            && (cells_at(column.index).any(is_latency)
-                || cells_at(column.index).all(is_missing)
-                || cells_at(first_label.index).any(|name| is_same_name(name, column.name)))
-    };
-
+    let cells_at = |index| body.iter().map(move |(_, row)| cell(row, index));
     let mut columns: Vec<Label<'_>> = Vec::new();
-    for (index, name) in filled(&header.cells).take(2 * MAX_REGIONS) {
-        let column = Label { index: index + shift, name };
-        if !is_region(column) {
+    let headings = table.headings.iter().enumerate();
+    let others = headings.filter(|(index, heading)| *index != label_index && !heading.is_empty());
+    for (index, heading) in others.take(2 * MAX_REGIONS) {
+        let is_region = cells_at(index).any(is_data)
+            || cells_at(index).all(is_missing)
+            || cells_at(label_index).any(|name| is_heading_of(heading, name));
+        if !is_region {
             continue;
         }
-        let position = (header.line, index + 1);
+        // The end of `East US` is no unit, which its row shows.
+        let is_name = cells_at(label_index).any(|name| is_same_name(name, heading));
+        let (name, unit) = Kind::Delay.split_heading(heading).filter(|_| !is_name).unzip();
+        let name = name.unwrap_or(heading);
         if columns.iter().any(|other| is_same_name(name, other.name)) {
-            return Err((position, format!("the header has the region {} twice", shown(name))));
+            let message = format!("the header has the region {} twice", shown(name));
+            return Err(error_at(table.line, index, message));
         }
         if columns.len() == MAX_REGIONS {
-            return Err((position, format!("a matrix has at most {MAX_REGIONS} regions")));
+            let message = format!("a matrix has at most {MAX_REGIONS} regions");
+            return Err(error_at(table.line, index, message));
         }
-        columns.push(column);
+        columns.push(Label { index, name, unit });
     }
-    Ok(columns)
+    Ok(split_common_unit(&columns).unwrap_or(columns))
+}
+
+/// Removes a unit in brackets that the names of all rows and columns have. It must be in lower
+/// case, because `Jackson (MS)` is a name.
+fn split_common_unit<'a>(columns: &[Label<'a>]) -> Option<Vec<Label<'a>>> {
+    let split = |column: &Label<'a>| {
+        let (name, unit) = Kind::Delay.split_heading(column.name)?;
+        let suffix = &column.name[name.len()..];
+        let is_unit = suffix.ends_with([')', ']']) && !suffix.contains(char::is_uppercase);
+        is_unit.then_some(Label { name, unit: Some(unit), ..*column })
+    };
+    let columns: Vec<_> = columns.iter().map(split).collect::<Option<_>>()?;
+    columns.iter().map(|column| column.unit).all_equal().then_some(columns)
 }
 
 /// Parses the cells below the header. The names of the rows are at `label_index`.
 fn parse_cells(
+    table: &Table<'_>,
     body: &[Row],
-    columns: &[Label<'_>],
+    labels: &[Label<'_>],
     label_index: usize,
-    delimiter: u8,
 ) -> Result<Cells, MatrixError> {
-    let region_at: HashMap<usize, usize> =
-        columns.iter().map(|column| column.index).zip(0..).collect();
-    let is_value = |(index, cell): &(usize, &str)| {
-        *index != label_index && (region_at.contains_key(index) || is_latency(cell))
-    };
-    let values = |row| filled(row).filter(is_value);
-    let numbers = body.iter().flat_map(|(line, row)| {
-        values(row).map(|(index, cell)| {
-            let (digits, _) = split_unit(cell);
-            ((*line, index + 1), digits.to_owned())
-        })
-    });
-    let mark = decimal_mark(numbers, delimiter)?;
+    let corner_unit = unit_of_corner(&table.headings[label_index])
+        .map_err(|message| error_at(table.line, label_index, message))?;
+    let mut columns = Vec::new();
+    for label in labels {
+        let unit = label.unit.or(corner_unit);
+        let column = Column::at(table, label.index, "latency", Kind::Delay, unit)?;
+        columns.push(column.with_default_unit(table));
+    }
+    Column::detect_decimal_mark(table, &mut columns)?;
 
-    let mut lines = vec![None; columns.len()];
-    let mut micros = vec![vec![None; columns.len()]; columns.len()];
+    let mut lines = vec![None; labels.len()];
+    let mut micros = vec![vec![None; labels.len()]; labels.len()];
     for (line, row) in body {
-        let name = clean(row.get(label_index).unwrap_or_default());
-        let position = (*line, label_index + 1);
-        let Some(from) = columns.iter().position(|column| is_same_name(name, column.name)) else {
-            return Err((position, format!("the header has no region {}; {LAYOUT}", shown(name))));
+        let error = |index, message| error_at(*line, index, message);
+        let name = cell(row, label_index);
+        let is_region = |label: &Label<'_>| {
+            is_same_name(name, label.name) || is_same_name(name, &table.headings[label.index])
         };
-        if lines[from].is_some() {
-            return Err((position, format!("the region {} has two rows", shown(name))));
+        let Some(from) = labels.iter().position(is_region) else {
+            let message = format!("the header has no region {}; {LAYOUT}", shown(name));
+            return Err(error(label_index, message));
+        };
+        if lines[from].replace(*line).is_some() {
+            return Err(error(label_index, format!("the region {} has two rows", shown(name))));
         }
-        lines[from] = Some(*line);
+        let has_no_heading =
+            |index: usize| index != label_index && table.headings[index].is_empty();
+        let stray = filled(row).find(|(index, cell)| has_no_heading(*index) && is_data(cell));
+        if let Some((index, _)) = stray {
+            return Err(error(index, "the header has no region above this cell".to_owned()));
+        }
 
-        for (index, cell) in values(row) {
-            let position = (*line, index + 1);
-            let Some(&to) = region_at.get(&index) else {
-                return Err((position, "the header has no region above this cell".to_owned()));
-            };
-            micros[from][to] = latency(cell, mark).map_err(|message| (position, message))?;
+        for (to, (label, column)) in labels.iter().zip(&columns).enumerate() {
+            let latency = column.duration(row).map_err(|message| error(label.index, message))?;
+            if latency.is_some_and(|latency| latency > YEAR) {
+                return Err(error(label.index, column.invalid(row)));
+            }
+            micros[from][to] = latency.map(|latency| latency.as_nanos() as f64 / 1e3);
         }
     }
     Ok(Cells { lines, micros })
@@ -214,19 +238,17 @@ impl Cells {
         from: usize,
         header_line: u64,
     ) -> Result<Region, MatrixError> {
-        let Label { index, name } = columns[from];
+        let Label { index, name, .. } = columns[from];
         let Some(line) = self.lines[from] else {
-            return Err((
-                (header_line, index + 1),
-                format!("the region {} has no row", shown(name)),
-            ));
+            let message = format!("the region {} has no row", shown(name));
+            return Err(error_at(header_line, index, message));
         };
         let mut latencies = Vec::with_capacity(columns.len());
         for (to, other) in columns.iter().enumerate() {
             let Some(latency) = self.latency(from, to) else {
                 let [a, b] = [name, other.name].map(shown);
                 let message = format!("the latency between {a} and {b} is missing");
-                return Err(((line, other.index + 1), message));
+                return Err(error_at(line, other.index, message));
             };
             latencies.push(latency);
         }
@@ -242,23 +264,31 @@ impl Cells {
 /// Parses a matrix. The regions are ordered by the distance of their columns from the column of row
 /// names, so a matrix that is written from right to left gives the same order.
 pub(super) fn parse(text: &str) -> Result<Vec<Region>, MatrixError> {
-    let no_layout = |line| ((line, 1), LAYOUT.to_owned());
-    let header = find_header(text).ok_or(no_layout(1))?;
-    let body: Vec<_> = rows_below(text, &header).take(MAX_REGIONS + 1).collect();
-
-    let (_, first_row) = body.first().ok_or(no_layout(header.line))?;
+    let no_layout = |line| error_at(line, 0, LAYOUT.to_owned());
+    let mut table = find_header(text).ok_or(no_layout(1))?;
+    let row = first_row(&table).ok_or(no_layout(table.line))?;
     let (label_index, name) =
-        row_label(&header, first_row).or(filled(first_row).next()).ok_or(no_layout(header.line))?;
+        row_label(&table, &row).or(filled(&row).next()).ok_or(no_layout(table.line))?;
+
+    let corner = table.headings.get(label_index).map_or("", String::as_str);
     // In a symmetric matrix without names, the first row equals the first column. Its numbers would
     // be mistaken for the names of the regions.
-    if is_latency(header.cells.get(label_index).unwrap_or_default()) {
-        return Err(((header.line, label_index + 1), format!("the regions need names; {LAYOUT}")));
+    if is_latency(corner) {
+        return Err(error_at(table.line, label_index, format!("the regions need names; {LAYOUT}")));
     }
+    // R writes no cell above the names of the rows.
+    if is_heading_of(corner, name) {
+        table.headings.insert(label_index, String::new());
+    }
+    let width = table.headings.len().max(row.len());
+    table.headings.resize(width, String::new());
 
-    let mut columns = region_columns(&header, Label { index: label_index, name }, &body)?;
+    let table = table.with_units(label_index);
+    let body: Vec<_> = table.body(|_| false).take(MAX_REGIONS + 1).collect::<Result<_, _>>()?;
+    let mut columns = region_columns(&table, label_index, &body)?;
     columns.sort_by_key(|column| column.index.abs_diff(label_index));
-    let cells = parse_cells(&body, &columns, label_index, header.delimiter)?;
-    (0..columns.len()).map(|from| cells.region(&columns, from, header.line)).collect()
+    let cells = parse_cells(&table, &body, &columns, label_index)?;
+    (0..columns.len()).map(|from| cells.region(&columns, from, table.line)).collect()
 }
 
 #[cfg(test)]
@@ -279,8 +309,23 @@ mod tests {
             "region,north,South Pole,Remarks\nnorth,10,80.5,checked\nSouth Pole,80.5,0,\n",
             "\"north\",\"South Pole\"\n\"north\",10,80\n\"South Pole\",81,0\n",
             ",,,\n,,north,South Pole,\n,north,0.01s,\"80.5\",\n,South Pole,,,\n",
+            "Latency (µs),north,South Pole\nnorth,10000,80500\nSouth Pole,80500,0\n",
+            "s,north,South Pole\nnorth,0.01,0.0805\nSouth Pole,80.5 ms,0\n",
+            ",north_us,South Pole [s]\nnorth,10000,0.0805\nSouth Pole,80500,0\n",
+            ",north (s),South Pole (s)\nnorth (s),0.01,0.0805\nSouth Pole (s),,0\n",
+            ",north,South Pole\n,s,ms\nnorth,0.01,80.5\nSouth Pole,,0\n",
+            "```csv\nLatency in the US\n,north,South Pole\nnorth,10,80.5\nSouth Pole,,0\n```\n",
         ] {
             assert_eq!(parse(text).as_ref(), Ok(&expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn end_of_a_name_is_no_unit() {
+        for [a, b] in [["East US", "west-us"], ["Jackson (MS)", "Tupelo (MS)"], ["s", "d"]] {
+            let regions = parse(&format!("Cities US,{a},{b}\n{a},1,2\n{b},2,1\n")).unwrap();
+            assert_eq!([&regions[0].name, &regions[1].name], [a, b]);
+            assert_eq!(regions[0].latencies, [1, 2].map(Duration::from_millis));
         }
     }
 
@@ -299,9 +344,13 @@ mod tests {
             (",a,b\na,1,2\nb,-2,1\n", (3, 2), "invalid latency"),
             (",a,b\na,1,2,5\nb,2,1\n", (2, 4), "no region above"),
             (",a,b\na,1\nb,,1\n", (2, 3), "between \"a\" and \"b\" is missing"),
-            (";a;b\na;1;1.250\nb;;1\n", (2, 3), "thousands separator"),
+            (";a;b\na;1;1.250\nb;;1\n", (2, 0), "thousands separator"),
+            ("Latency in µs\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
+            ("RTT (ms),a,b\na,1,2\nb,2,1\n", (1, 1), "round trips"),
+            (",a,b,c\na,1,2,True\nb,2,1,False\n", (2, 4), "invalid latency"),
         ] {
-            let (at, message) = parse(text).unwrap_err();
+            let MatrixError { line, column, message } = parse(text).unwrap_err();
+            let at = (line, column.unwrap_or(0));
             assert!(at == position && message.contains(cause), "{text}: {at:?} {message}");
         }
     }

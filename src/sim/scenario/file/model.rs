@@ -7,7 +7,7 @@ use quarry_core::util::units::format_duration;
 
 use super::cursor::{Cursor, Parsed};
 use super::inputs::InputReader;
-use super::matrix;
+use super::matrix::{self, MatrixError};
 use super::nodes::Nodes;
 use super::tables::{File, NetworkTable};
 use super::values::{Fraction, Size, Time, Weight};
@@ -114,8 +114,9 @@ fn load_regions(
         let tables = regions::TABLES;
         cursor.invalid(format!("expected {tables} or a CSV file, but {error}"))
     })?;
-    matrix::parse(&text).map_err(|((line, column), message)| {
-        cursor.invalid(format!("{shown}, line {line}, column {column}: {message}"))
+    matrix::parse(&text).map_err(|MatrixError { line, column, message }| {
+        let column = column.map(|column| format!(", column {column}")).unwrap_or_default();
+        cursor.invalid(format!("{shown}, line {line}{column}: {message}"))
     })
 }
 

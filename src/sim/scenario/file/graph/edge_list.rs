@@ -2,30 +2,35 @@
 //!
 //! The file can be CSV with a header, or a plain edge list with one link per line, as graph
 //! collections (SNAP, KONECT, CAIDA) and tools (NetworkX, pandas, R) write it. Where the layout is
-//! ambiguous, the file is rejected with a suggested header, because a guess could give wrong links.
+//! ambiguous, the file is rejected, because a guess could give wrong links.
 
 use std::iter;
 
-use itertools::{Itertools, iproduct};
+use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
 use crate::model::limits::MAX_SIMULATED_LINKS;
-use crate::model::spreadsheet::{MAX_HEADER_ROW, MAX_ROW_BYTES, is_error, shown_header};
-use crate::model::table::{LineError, Table, columns_named};
+use crate::model::spreadsheet::{MAX_HEADER_ROW, MAX_ROW_BYTES, is_error, is_fence, whole};
+use crate::model::table::{Kind, LineError, Table, columns_named};
 
+/// The optional columns of a file of links.
+pub(super) const LINK_COLUMNS: [(&str, Kind); 3] =
+    [("latency", Kind::Delay), ("jitter", Kind::Delay), ("bandwidth", Kind::Bandwidth)];
 /// The headings of a link's two nodes, in order of preference. In a file with `from` and `to`, a
 /// column `source` says where the data comes from.
 const ENDS: [[&[&str]; 2]; 5] = [
     [&["source"], &["target"]],
     [&["from"], &["to"]],
     [&["src", "source"], &["dst", "dest", "destination"]],
-    [&["fromnodeid", "peer"], &["tonodeid", "neighbor"]],
+    [&["fromnodeid", "fromid", "sourceid", "peer"], &["tonodeid", "toid", "targetid", "neighbor"]],
     [
         &["node1", "node1pub", "node1id", "peer1", "id1"],
         &["node2", "node2pub", "node2id", "peer2", "id2"],
     ],
 ];
+/// Usual headings of the two nodes that are usual names of nodes as well.
+const SHORT_ENDS: [[&str; 2]; 2] = [["u", "v"], ["a", "b"]];
 /// Maximum number of columns, including NetworkX's attributes.
 const MAX_COLUMNS: usize = 64;
 const LAYOUT: &str = "expected one link per line, such as `alice bob`";
@@ -50,11 +55,17 @@ pub(super) fn table(text: &str) -> Result<LinkTable<'_>, LineError> {
         let limit = format::bytes(MAX_ROW_BYTES);
         return Err((line, format!("the row has more than {limit}")));
     }
-    let (table, ends) = match spaced_header(text).or_else(|| header_of_row_names(text)) {
-        Some(header) => header,
-        None => (without_header(text)?, [0, 1]),
-    };
-    Ok((with_rows(table, text)?, ends))
+    if let Some((table, ends)) = spaced_header(text).or_else(|| header_of_row_names(text)) {
+        return Ok((with_rows(table, text)?, ends));
+    }
+    match other_header(text) {
+        Some((table, ends)) if table.delimiter == b' ' => Ok((with_rows(table, text)?, ends)),
+        Some((table, [a, b])) => {
+            let [a, b] = [a, b].map(|end| table.headings[end].as_str());
+            Table::find(text, [&[a], &[b]])
+        }
+        None => Ok((with_rows(without_header(text)?, text)?, [0, 1])),
+    }
 }
 
 /// Whether the first row of data consists of two numbers that white space separates.
@@ -118,7 +129,7 @@ fn lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
 fn is_comment(row: &str) -> bool {
     let first = row.split([',', ';', '\t']).next().unwrap_or_default();
     let has_error = || is_error(first) && first.contains(['/', '!']);
-    row.trim_start().starts_with(['#', '%']) && !has_error()
+    (row.trim_start().starts_with(['#', '%']) && !has_error()) || is_fence(row)
 }
 
 /// The lines with their numbers, without blank lines, comments and the size of a Matrix Market file.
@@ -178,6 +189,49 @@ fn header_of_row_names(text: &str) -> Option<LinkTable<'_>> {
     Some((Table::empty(delimiter, line, headings), [1, 2]))
 }
 
+/// Finds a header whose headings of the nodes are not in [`ENDS`], such as `u,v` or
+/// `a,b,latency_ms`. As a link, that row would be disconnected from the others.
+fn other_header(text: &str) -> Option<LinkTable<'_>> {
+    let (_, sample) = data_lines(text).take(MAX_HEADER_ROW + 1).last()?;
+    let delimiter = if sample.contains('\t') { b'\t' } else { delimiter_of(sample) };
+    let rows = || data_lines(text).map(|(line, row)| (line, cells(row, delimiter)));
+    // A title has one cell, or gaps between its cells.
+    let is_full = |row: &[&str]| row.len() > 1 && !row[1..].contains(&"");
+    let (line, row) = rows().take(MAX_HEADER_ROW).find(|(_, row)| is_full(row))?;
+    if row.iter().any(|cell| is_number(cell) || cell.starts_with('{')) {
+        return None;
+    }
+
+    let headings: Vec<_> = row.into_iter().map(str::to_owned).collect();
+    let column = |name| columns_named(&headings, &[name]).first().copied();
+    let short_ends = SHORT_ENDS.into_iter().find_map(|[a, b]| Some([column(a)?, column(b)?]));
+    let unknown = headings.iter().positions(|heading| !heading.is_empty() && !is_known(heading));
+    let ends: [usize; 2] = short_ends.or(unknown.collect_array())?;
+
+    let labels = || {
+        let below = rows().filter(|(other, _)| *other > line);
+        below.flat_map(|(_, row)| ends.map(|end| row.get(end).copied())).flatten()
+    };
+    labels().find(|label| !label.is_empty())?;
+    // Two other words above names can be a link whose name has a typing error.
+    let is_like_header = column("u") == Some(ends[0])
+        || headings.iter().any(|heading| is_known(heading))
+        || labels().all(|label| whole(label).is_some());
+    let is_heading =
+        |label: &str| ends.iter().any(|end| headings[*end].eq_ignore_ascii_case(label));
+    if !is_like_header || labels().any(is_heading) {
+        return None;
+    }
+    Some((Table::empty(delimiter, line, headings), ends))
+}
+
+/// Whether a heading says that its column has something other than nodes.
+fn is_known(heading: &str) -> bool {
+    let first_word = heading.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+    let mut names = LINK_COLUMNS.into_iter().map(|(name, _)| name).chain(["weight", "ignore"]);
+    names.any(|name| name.eq_ignore_ascii_case(first_word))
+}
+
 /// Guesses the delimiter from one row. A space stands for any run of white space.
 fn delimiter_of(row: &str) -> u8 {
     // Lists of numbers mix tabs and spaces, and a weight can have a decimal comma.
@@ -210,6 +264,13 @@ fn has_known_third_column(text: &str, delimiter: u8) -> bool {
     text.starts_with('%') || (delimiter == b'|' && data_lines(text).all(|(_, row)| is_caida(row)))
 }
 
+/// Whether the first of three columns can have the names of the rows, and the others the nodes.
+fn may_have_row_names(text: &str, delimiter: u8) -> bool {
+    let rows = || data_lines(text).map(|(_, row)| cells(row, delimiter));
+    rows().all(|row| row.iter().skip(1).all(|cell| whole(cell).is_some()))
+        && rows().filter_map(|row| row.first().copied()).all_unique()
+}
+
 /// Says why the first row of a file without a header may not be a link.
 fn ambiguity(text: &str, first: &[&str], delimiter: u8) -> Option<&'static str> {
     let [a, b, rest @ ..] = first else {
@@ -223,11 +284,18 @@ fn ambiguity(text: &str, first: &[&str], delimiter: u8) -> Option<&'static str> 
         return Some("a space in the row can separate two cells");
     }
     let has_numbers = is_number(a) && is_number(b);
-    let is_understood = rest.is_empty() || (has_numbers && has_known_third_column(text, delimiter));
+    let has_third_number = matches!(rest, [third] if is_number(third));
+    let is_understood = rest.is_empty()
+        || (has_numbers && has_known_third_column(text, delimiter))
+        || (has_third_number && !may_have_row_names(text, delimiter));
     if !is_understood {
         return Some("the row has more than two cells, and no known header says what they are");
     }
-    if delimiter != b' ' && first == ["0", "1"] {
+    let other_rows = || data_lines(text).skip(1).map(|(_, row)| cells(row, delimiter));
+    // If another row has this link too, both readings give the same graph.
+    let is_same_link = |row: Vec<&str>| matches!(row[..], ["0", "1", ..] | ["1", "0", ..]);
+    let is_like_pandas = delimiter != b' ' && matches!(first, ["0", "1"] | ["0", "1", "2"]);
+    if is_like_pandas && !other_rows().any(is_same_link) {
         return Some("the row can be a link, or the header of pandas");
     }
     let is_only_row = data_lines(text).nth(1).is_none();
@@ -236,41 +304,30 @@ fn ambiguity(text: &str, first: &[&str], delimiter: u8) -> Option<&'static str> 
     }
 
     // As a link, a row whose labels occur nowhere else would be disconnected from the others.
-    let other_cells = || data_lines(text).skip(1).flat_map(|(_, row)| cells(row, delimiter));
-    let is_label = |cell: &str| first.iter().any(|label| label.eq_ignore_ascii_case(cell));
+    let other_cells = || other_rows().flat_map(|row| row.into_iter().take(2));
+    let is_label = |cell: &str| [a, b].iter().any(|label| label.eq_ignore_ascii_case(cell));
     if other_cells().any(is_label) && !other_cells().all(is_number) {
         return None;
     }
     Some("the row can be a link, a title or a header")
 }
 
-/// Returns the columns of a file without a header. If their meaning is unclear, the error suggests
-/// headers that would settle it.
+/// Returns the columns of a file without a header.
 fn without_header(text: &str) -> Result<Table<'_>, LineError> {
     let (line, row) = data_lines(text).next().ok_or((1, format!("there are no rows; {LAYOUT}")))?;
     let delimiter = delimiter_of(row);
-    let first = cells(row, delimiter);
-    let Some(ambiguity) = ambiguity(text, &first, delimiter) else {
-        let third = if text.starts_with('%') { "weight" } else { "ignore" };
-        return Ok(Table::empty(delimiter, 0, headings(row, delimiter, third)));
-    };
-
-    if first.len() > 2 && first[0].trim_matches('"').is_empty() {
-        let headings = headings(row, delimiter, "latency_ms");
-        let header = shown_header(&headings[..first.len() - 1], delimiter);
-        let remedy = "name the first column, or, if it has the names of the rows, the others";
-        return Err((line, format!("{ambiguity}; {remedy} {header}")));
+    if let Some(ambiguity) = ambiguity(text, &cells(row, delimiter), delimiter) {
+        let rule = "a header says which columns are the nodes with the headings source and target";
+        return Err((line, format!("{ambiguity}; {rule}")));
     }
-
-    // The first row can be a title, so the suggestions follow a later one.
-    let sample = data_lines(text).take(MAX_HEADER_ROW).last().map_or(row, |(_, row)| row);
-    let space = first.into_iter().any(is_splittable).then_some(b' ');
-    let delimiters = iter::once(delimiter_of(sample)).chain(space);
-    let headers = iproduct!(delimiters, ["latency_ms", "ignore"])
-        .map(|(delimiter, third)| shown_header(&headings(sample, delimiter, third), delimiter))
-        .dedup()
-        .join(" or ");
-    Err((line, format!("{ambiguity}; give the links a header such as {headers}")))
+    let third = if text.starts_with('%') {
+        "weight"
+    } else if has_known_third_column(text, delimiter) {
+        "ignore"
+    } else {
+        ""
+    };
+    Ok(Table::empty(delimiter, 0, headings(row, delimiter, third)))
 }
 
 /// Rewrites the data lines of `text` as CSV, and stores them in `table`. Each row stays on its

@@ -191,17 +191,17 @@ impl<'a> LinkFile<'a> {
         })
     }
 
-    /// Rejects a file that has weights but no latencies. Weights have no effect, and the user may
-    /// have meant them as latencies.
-    pub(crate) fn check_weights(&self) -> Parsed<()> {
-        const MESSAGE: &str = "the links have weights, which have no effect, and no latency; name \
-            the columns \"source,target,latency_ms\", or set `latency` yourself";
-        if let Some(line) = self.list.first_weight_line
-            && self.list.rows.iter().all(|row| row.settings.latency.is_none())
-        {
-            return Err(self.origin.error(line, MESSAGE));
+    /// Checks a file for whose links the user has chosen no default latency. Rejects it if it seems
+    /// to have latencies that Quarry has not read, and returns a warning about its weights.
+    pub(crate) fn check_unread_latency(&self) -> Parsed<Option<String>> {
+        if let Some((line, message)) = &self.list.unread_latency {
+            let message = format!("the links have no latency, and {message}");
+            return Err(self.origin.error(*line, message));
         }
-        Ok(())
+        let lacks_latency = self.list.rows.iter().all(|row| row.settings.latency.is_none());
+        Ok((self.list.has_weights && lacks_latency).then(|| {
+            "the links have weights, which have no effect: a weight is not a latency".to_owned()
+        }))
     }
 
     /// Returns each link once, in order. `check` rejects a node that cannot have links.

@@ -7,13 +7,13 @@ use csv::StringRecord;
 use quarry_core::util::input::clean;
 use unicode_normalization::UnicodeNormalization;
 
-use super::columns::{self, Kind};
-use super::edge_list;
+use super::edge_list::{self, LINK_COLUMNS};
+use super::unknown_columns::{OF_LINKS, OF_NODES, UnknownColumns};
 use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
 use crate::model::names::{check_name, is_numeric};
 use crate::model::spreadsheet::{is_missing, shown, whole};
-use crate::model::table::{LineError, Table};
-use crate::model::values::{Bandwidth, LinkSettings};
+use crate::model::table::{Column, Kind, LineError, Table, columns_named};
+use crate::model::values::{Bandwidth, Delay, LinkSettings};
 
 /// The headers of `--write-graph`. Its files mark no value as missing, so each word in them is a name.
 const WRITTEN_LINKS_HEADER: &str = "source,target,latency_ms,jitter_ms,bandwidth_mbit\n";
@@ -44,14 +44,13 @@ impl Label {
     /// Parses the label in `cell`. `text` is the whole file.
     fn parse(cell: &str, line: u64, text: &str) -> Result<Self, String> {
         if cell.is_empty() {
-            return Err(format!("expected a node, not {}", shown(cell)));
+            return Err("expected a node, not a blank cell".to_owned());
         }
         if cell.starts_with('#') {
             let hint = "start a comment with \"# \", and such a name with '#";
             return Err(format!("expected a node, not {}; {hint}", shown(cell)));
         }
-        // `clean` can take the outer backticks of a fence for quotation marks.
-        if cell.ends_with("```") || cell.chars().all(|c| c == '`') || cell == "~~~" {
+        if cell.ends_with("```") {
             return Err("expected a node, not a Markdown fence; remove the fence".to_owned());
         }
         let number = whole(cell);
@@ -125,8 +124,10 @@ pub(super) struct LinkList {
     /// The distinct labels, in the order of the file. Each spelling of a node has its own entry.
     pub(super) labels: Vec<Label>,
     pub(super) rows: Vec<LinkRow>,
-    /// The first line that has a weight other than 1.
-    pub(super) first_weight_line: Option<u64>,
+    /// Whether a link has a weight other than 1.
+    pub(super) has_weights: bool,
+    /// Why the file seems to have latencies, although none of its rows has one.
+    pub(super) unread_latency: Option<LineError>,
 }
 
 /// Gives each different label of a file an index.
@@ -183,31 +184,21 @@ fn normalized(name: &str) -> String {
 /// Parses a file of links. It skips the rows that link a node to itself.
 pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     let (table, ends) = edge_list::table(text)?;
-    let wanted = [
-        ("latency", Kind::Delay),
-        ("jitter", Kind::Delay),
-        ("bandwidth", Kind::Bandwidth),
-        ("weight", Kind::Text),
-    ];
-    let known = columns::find(&table, wanted)?;
-    let check_unknown = columns::check_unknown(&table, &ends, &known);
-    let [latency, jitter, bandwidth, weight] = &known;
+    let known = Column::find(&table, LINK_COLUMNS)?;
+    let unknown = UnknownColumns::new(&table, &ends, &known, &OF_LINKS);
+    let [latency, jitter, bandwidth] = &known;
+    let weights = columns_named(&table.headings, &["weight"]);
 
     let mut index = LabelIndex::new(text);
-    let mut first_weight_line = None;
+    let mut has_weights = false;
+    let mut unread_latency = None;
     let rows = each_row(&table, MAX_SIMULATED_LINKS, |line, row| {
-        check_unknown(row)?;
-        if let Some(weight) = weight.text(row) {
-            if columns::has_unit(weight) {
-                return Err(format!(
-                    "the weight {} would have no effect; name the column latency or bandwidth",
-                    shown(weight)
-                ));
-            }
-            if first_weight_line.is_none() && whole(weight) != Some(1) {
-                first_weight_line = Some(line);
-            }
+        unknown.check_settings(row)?;
+        if unread_latency.is_none() {
+            unread_latency = unknown.check_values(row).err().map(|message| (line, message));
         }
+        let is_weight = |cell| !is_missing(cell) && whole(cell) != Some(1);
+        has_weights |= weights.iter().any(|column| is_weight(cell(row, *column)));
         let [a, b] = ends.map(|column| cell(row, column));
         // Skip a link from a node to itself. This happens before the labels are indexed, so that
         // such a row does not create a node.
@@ -218,9 +209,9 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
             line,
             ends: [index.index_of(a, line)?, index.index_of(b, line)?],
             settings: LinkSettings {
-                latency: latency.quantity(row)?,
-                jitter: jitter.quantity(row)?,
-                bandwidth: bandwidth.quantity(row)?,
+                latency: latency.duration(row)?.map(Delay),
+                jitter: jitter.duration(row)?.map(Delay),
+                bandwidth: bandwidth.bandwidth(row)?,
                 up: None,
             },
         }))
@@ -237,9 +228,9 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
         return Err((table.line + 1, "every row links a node to itself".to_owned()));
     }
     if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
-        return Err((table.line, "the column latency has no value".to_owned()));
+        unread_latency = Some((table.line, "the column latency has no value".to_owned()));
     }
-    Ok(LinkList { labels: index.labels, rows, first_weight_line })
+    Ok(LinkList { labels: index.labels, rows, has_weights, unread_latency })
 }
 
 /// One row of a file of nodes.
@@ -263,30 +254,33 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
         ("upload", Kind::Bandwidth),
         ("download", Kind::Bandwidth),
     ];
-    let known = columns::find(&table, wanted)?;
-    let check_unknown = columns::check_unknown(&table, &required, &known);
+    let known = Column::find(&table, wanted)?;
+    let unknown = UnknownColumns::new(&table, &required, &known, &OF_NODES);
     let [group, share, region, upload, download] = &known;
     let group_name = |cell: &str| match whole(cell) {
-        Some(number) => Ok(format!("group{number}")),
-        None if may_be_missing(cell, text) => Err(format!(
+        Some(number) => Ok(Some(format!("group{number}"))),
+        None if !may_be_missing(cell, text) => Ok(Some(unguarded(cell).to_owned())),
+        // `NA` can mean North America, and `#N/A` is a failed formula.
+        None if cell.eq_ignore_ascii_case("NA") || cell == "#N/A" => Err(format!(
             "the group {cell} can be a name or a missing value; write '{cell} for a name, or \
              leave the cell blank"
         )),
-        None => Ok(unguarded(cell).to_owned()),
+        None => Ok(None),
     };
 
     each_row(&table, MAX_SIMULATED_NODES, |line, row| {
-        check_unknown(row)?;
+        unknown.check_settings(row)?;
+        unknown.check_values(row)?;
         let label = cell(row, name);
         if label.eq_ignore_ascii_case("total") && !text.starts_with(WRITTEN_NODES_HEADER) {
             return Err("the row can be a node or a sum; remove or rename it".to_owned());
         }
         Ok(NodeRow {
             label: Label::parse(label, line, text)?,
-            group: group.text(row).map(group_name).transpose()?,
+            group: group.text(row).map(group_name).transpose()?.flatten(),
             share: share.fraction(row)?,
             region: region.text(row).map(|cell| unguarded(cell).to_owned()),
-            bandwidth: [upload.quantity(row)?, download.quantity(row)?],
+            bandwidth: [upload.bandwidth(row)?, download.bandwidth(row)?],
         })
     })
 }

@@ -52,6 +52,9 @@ fn every_form_of_a_file_gives_the_same_links() {
         "Graph 1\nsource target latency_ms bandwidth\n0 1 12,5 8mbit\n1  2 - -\n",
         "source,target,latency_s,bandwidth_mbit\n0,1,.0125,08\n1,2\n",
         "# source target latency_ms bandwidth\n0 1 12.5 8mbit\n1 2 nan nan\n",
+        "u,v,Latency in μs,BANDWIDTH (MBIT/S),distance_km,rtt_ms\n0,1,12500,8,4000,25\n1,2\n",
+        "Links,,,\na;b;latency;bandwidth\n;;seconds;kbit/s\n0;1;0,0125;8000\n1;2\n",
+        "```csv\nleft\tright\tLatency [ms]\tbandwidth\n0\t1\t12.5\t8mbit\n1\t2\n```\n",
     ] {
         assert_eq!(
             links("network.latency = '1s'", file, ""),
@@ -154,6 +157,13 @@ fn edge_lists_of_other_tools_give_their_links() {
         "n1 n2\nN2 n3\n",
         "Source,Target,Type,Id,Label,Weight\n1,2,Undirected,0,,1.0\n2,3,Undirected,1,,2.0\n",
         "channel_id,node1_pub,node2_pub\n7,1,2\n8,2,3\n9,2,3\n",
+        "u,v\n1,2\n2,3\n",
+        "Report,\n,\nchild,parent\n1,2\n3,2\n",
+        "i j\n1 2\n2 3\n",
+        "2 1 40\n2 3 0.5\n",
+        "2,1,40\n2,3,7\n",
+        "source,target,cost,latency_ms\n1,2,7,\n2,3,9,\n",
+        "```\n1 2\n2 3\n```\n",
         "Crawl, 1\npeer;neighbor;seen\n1;2;x\n2;3;y\n",
     ] {
         assert_eq!(links("network.latency = 0", file, ""), "n1~n2, n2~n3", "{file}");
@@ -166,6 +176,11 @@ fn edge_lists_of_other_tools_give_their_links() {
         ("node1 node2\nnode2 node3", "node1~node2, node2~node3"),
         ("node1,node3\nnode1,node2", "node1~node2, node1~node3"),
         ("0 1\n1 2", "n0~n1, n1~n2"),
+        ("0,1\n0,1\n1,2", "n0~n1, n1~n2"),
+        ("u,v\nalice,bob", "bob~alice"),
+        ("u,v\nv,w", "u~v, v~w"),
+        ("a,b,latency_ms\nx,y,80", "x~y 80ms"),
+        ("source,target\ns,d", "d~s"),
         ("é b\nc e\u{301}", "b~é, c~é"),
         ("0,1,{}\n1,2,{}", "n0~n1, n1~n2"),
         ("[::1]:1 10.0.0.1:2", "[::1]:1~10.0.0.1:2"),
@@ -177,13 +192,19 @@ fn edge_lists_of_other_tools_give_their_links() {
 }
 
 #[test]
-fn edge_list_that_cannot_be_used_gets_a_cause_and_a_remedy() {
+fn edge_list_that_cannot_be_used_gets_its_cause() {
     for (file, expected) in [
         ("# adjacency\n1 2\n2 3 4\n3\n", "line 3: the row has 3 cells, not 2"),
         ("1 2\n2 3\n4 5\n", "2 components, and the largest has 3 of its 5 nodes"),
         ("1 2 {'latency_s': 1}\n\n1 2 {}", "line 3: line 1 gives this link other values"),
         ("1,2\n#N/A,2", "line 2: expected a node"),
         ("Mr Hi Actor 2 {}", "has a space"),
+        ("0,1\n1,2", "the header of pandas"),
+        ("0 5 6\n1 6 7", "more than two cells"),
+        ("child,parent,cost\nb,a,7", "more than two cells"),
+        ("a b 0,5\nb c 1,5", "a space in the row"),
+        ("alice,bbo\nbob,carol\ncarol,dave", "a link, a title or a header"),
+        ("Graph 1\n1;2", "a link, a title or a header"),
         ("# nothing", "there are no rows"),
     ] {
         let error = load("", file, "").unwrap_err();
@@ -207,6 +228,9 @@ fn scenario_that_does_not_fit_its_graph_is_noted() {
         (&attacker("name = 'b', linked = true"), "a b\nb c", "through an attacker"),
         (link, "0 1\n1 2", "in the graph's files"),
         (link, "1 2\n2 3", ""),
+        ("", "0 1 {'weight': 4}", "a weight is not a latency"),
+        ("network.latency = '1s'", "0 1 {'weight': 4}", ""),
+        ("", "0 1 {'weight': 1.0, 'customer': 7}", ""),
     ] {
         let found = load(text, file, "").unwrap().inputs.notes().concat();
         assert!(
@@ -221,10 +245,11 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
     let named = "network.nodes = 2\nnode = [{ name = 'n2' }]";
     for (text, file, nodes, expected) in [
         ("", "from,to,latency_ms\na,b,NA", "", "has no value"),
-        ("", "from,to,weight\na,b,1\nb,c,40", "", "line 3: the links have weights"),
-        ("network.latency = 0", "from,to,weight\na,b,40ms", "", "the weight"),
-        ("", ",0,1,2\n0,1,2,50", "", "the others \"source,target,latency_ms\""),
-        ("", ",target,latency_ms\n0,1,50", "", "name the first column"),
+        ("", "a b 50\nb c 50", "", "line 1: the links have no latency, and \"50\" in column 3"),
+        ("", "from,to,Dauer\na,b,50", "", "unknown column \"Dauer\""),
+        ("network.latency = 0", "from,to,weight\na,b,40ms", "", "unknown column \"weight\""),
+        ("", ",0,1,2\n0,1,2,50", "", "more than two cells"),
+        ("", ",target,latency_ms\n0,1,50", "", "more than two cells"),
         ("", "from,to,delay\na,b,400-500ms", "", "unknown column"),
         ("", "from,to,delay\na,b,00:00:00.500", "", "unknown column"),
         ("", "from,to,capacity\na,b,\"1,000,000\"", "", "unknown column"),
@@ -245,12 +270,25 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
     for (text, file, nodes) in [
         ("", "from,to,weight\na,b,1.0", ""),
         ("", "from,to\na,'NA", ""),
+        ("", "a b", "name;\na;\nb;"),
+        ("", "from,to,length_m\na,b,500", "id,lat,lon,group\na,52.5,13.4,NaN\nb,6.5,3.4,x"),
+        ("", "a b", "id,Share in %,is_miner,uptime\na,100,True,7\nb,0,False,9"),
         ("", "from,to,hash,host,mac\na,b,02ab1d,gw-k8s,00:1a:2b", ""),
         ("", "from,to,ip,seen\na,b,192.0.2.1,2024-01-05 12:30", ""),
         ("", "from,to\na,NA", "id,group,region\na,'None,-\nNA,,europe"),
     ] {
         load(text, file, nodes).expect(file);
     }
+}
+
+#[test]
+fn jitter_is_capped_at_the_latency_of_each_link() {
+    let file = "source,target,latency_ms\na,b,4\nb,c,80";
+    let scenario = load("network.jitter = '10ms'", file, "").unwrap();
+    let desired = DesiredState::initial(&scenario.config).unwrap();
+    let jitters: Vec<_> = desired.open_links().map(|(_, shape)| shape.jitter.as_millis()).collect();
+    assert_eq!(jitters, [4, 10]);
+    assert_eq!(scenario.validity_warning(), None);
 }
 
 #[test]
@@ -273,9 +311,9 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
     assert_eq!(load(&flags[..1]).unwrap().config.nodes[5].name, "n13");
     assert_eq!(load(&flags[..1]).unwrap().parameters["nodes"], 6);
     assert!(load(&flags).unwrap_err().to_string().contains("nodes = 6"));
-    // The scenario's default latency does not say that the weights are none.
-    fs::write(&file, "source,target,weight\n1,2,500").unwrap();
-    assert!(load(&flags[..1]).unwrap_err().to_string().contains("have weights"));
+    // The scenario's default latency does not say that the third column is no latency.
+    fs::write(&file, "a b 500").unwrap();
+    assert!(load(&flags[..1]).unwrap_err().to_string().contains("have no latency"));
     let stated = [flags[0].clone(), ("latency".to_owned(), "50ms".to_owned())];
     load(&stated).unwrap();
     fs::write(&file, "source,target,latency_ms\n1,2,500\n2,3,").unwrap();
@@ -285,44 +323,45 @@ fn links_from_a_flag_give_a_built_in_scenario_their_nodes() {
 }
 
 #[test]
-fn header_in_the_message_settles_an_ambiguous_file() {
-    for (first, rows, header, expected) in [
-        ("", "1 2 50\n2 3 50", "source target latency_ms", "n1~n2 50ms, n2~n3 50ms"),
-        ("", "1 2 50\n2 3 50", "source target ignore", "n1~n2, n2~n3"),
-        ("", "0,1\n1,2", "source,target", "n0~n1, n1~n2"),
-        ("", "a b 0,5\nb c 1,5", "source target latency_ms", "a~b 0.5ms, b~c 1.5ms"),
-        ("alice,bob", "a,b", "source,target", "a~b"),
-        ("Graph 1", "1;2", "source;target", "n1~n2"),
-        ("child,parent,cost", "b,a,7", "source,target,ignore", "a~b"),
-        ("from;to;delay_ms", "a;b;40", "from;to;latency_ms", "a~b 40ms"),
-        ("from,to,latency_min", "a,b,12", "from,to,latency_ms", "a~b 12ms"),
-        ("from,to,km,Speed (Mbps)", "a,b,,8", "from,to,km,bandwidth_Mbps", "a~b 8mbit"),
-        ("from,to,", "a,b,40", "from,to,ignore_", "a~b"),
-        ("from,to,up", "a,b,false", "from,to,ignore_up", "a~b"),
+fn unknown_column_that_can_be_a_setting_is_rejected_beside_a_default() {
+    let error = |links, nodes| load("network.latency = '1s'", links, nodes).unwrap_err();
+    for (heading, cell) in [
+        ("delay", "40"),
+        ("rtt_ms", "40"),
+        ("latency_min", "12"),
+        ("latncy_ms", "40"),
+        ("Speed (Mbps)", "8"),
+        ("limit", "8 Mbps"),
+        ("up", "false"),
+        ("active", "0"),
     ] {
-        let error = load("", &format!("{first}\n{rows}"), "").unwrap_err();
-        assert!(error.contains(&format!("\"{header}\"")), "{error}");
-        assert_eq!(links("", &format!("{header}\n{rows}"), ""), expected);
+        let file = format!("from,to,{heading}\na,b,{cell}");
+        let error = load("network.latency = '1s'", &file, "").unwrap_err();
+        assert!(error.contains(&format!("unknown column {heading:?}")), "{error}");
+        let ignored = file.replace(heading, &format!("ignore_{heading}"));
+        assert_eq!(links("network.latency = '1s'", &ignored, ""), "a~b 1s");
     }
-    for (nodes, header) in [
-        ("name,hashrate\na,30 TH/s", "name,share"),
-        ("name,location\na,Europe", "name,region"),
-        ("name,strategy\na,selfish", "name,ignore_strategy"),
-        ("a\nb", "id"),
+    assert!(error("from,to,latency_ms,jiter_ms\na,b,5,1", "").contains("unknown column"));
+    for nodes in [
+        "name,hashrate\na,30 TH/s",
+        "name,location\na,Europe",
+        "name,strategy\na,selfish",
+        "name,is_miner\na,x",
+        "name,role\na,miner",
+        "name,validates\na,True",
+        "name,validates\na,1",
+        "name,weight\na,0.3",
     ] {
-        let error = load("", "", nodes).unwrap_err();
-        assert!(error.contains(&format!("\"{header}\"")), "{error}");
+        assert!(error("", nodes).contains("unknown column"), "{nodes}");
     }
 }
 
 #[test]
 fn markdown_fence_is_not_a_node() {
-    for (file, nodes) in [
-        ("", "```csv\nname\na\nb\n```\n"),
-        ("", "name\na\nb\n~~~\n"),
-        ("source,target\na,b\nb,c```", ""),
-        ("a b\nb c```", ""),
-    ] {
+    for nodes in ["```csv\nname\na\nb\n```\n", "name\na\nb\n~~~\n"] {
+        assert_eq!(links("", "", nodes), "a~b");
+    }
+    for (file, nodes) in [("source,target\na,b\nb,c```", ""), ("a b\nb c```", "")] {
         let error = load("", file, nodes).unwrap_err();
         assert!(error.contains("Markdown fence"), "{error}");
     }
