@@ -252,7 +252,7 @@ fn input_that_would_be_ignored_is_rejected_before_anything_is_created() {
         ("--chain regtest ", "", "--chain has no effect"),
         ("--seed 7 ", " --set seed=8", "both give the seed"),
         ("--seed 9223372036854775808 ", "", "less than 2^63"),
-        ("", " --set gamma=0.5", "`gamma` has no effect unless"),
+        ("", " --set latency=0 --set jitter=5ms", "`jitter` has no effect unless"),
         ("", " --set time=10s,1d", "--set end.blocks="),
     ] {
         let line = format!("{before}run stale-rate --simulate --out out{after}");

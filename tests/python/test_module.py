@@ -71,6 +71,34 @@ def test_graph_keeps_its_attributes_and_its_sweep_continues(tmp_path, capsys):
         experiment.table("blocks")
 
 
+GENERATORS = {
+    "karate": nx.karate_club_graph,
+    "miserables": nx.les_miserables_graph,
+    "florentine": nx.florentine_families_graph,
+    "davis": nx.davis_southern_women_graph,
+    "hypercube": lambda: nx.hypercube_graph(3),
+    "threshold": lambda: nx.geographical_threshold_graph(12, 1, seed=1),
+    "internet": lambda: nx.random_internet_as_graph(30, seed=1),
+}
+
+
+@pytest.mark.filterwarnings("ignore:.*a weight is not a latency")
+@pytest.mark.parametrize("name", GENERATORS)
+def test_graph_of_networkx_has_its_links_in_each_form(name, tmp_path):
+    graph = GENERATORS[name]()
+    nx.write_edgelist(graph, tmp_path / "links.tsv", delimiter="\t")
+    nx.to_pandas_edgelist(graph).to_csv(tmp_path / "links.csv")
+
+    def node_name(label):
+        return f"n{label}" if isinstance(label, int) else str(label).replace(",", "")
+
+    expected = {frozenset(map(node_name, edge)) for edge in graph.edges}
+    for arguments in ({"graph": graph}, *({"set": {"links": path}} for path in tmp_path.glob("links.*"))):
+        links = simulate({"end": {"blocks": 1}}, write_graph=True, **arguments).table("graph-links")
+        assert set(map(frozenset, zip(links.source, links.target))) == expected
+        assert set(links.latency_ms) == {0}
+
+
 def test_runs_of_a_program_are_kept_only_on_request(tmp_path, capsys):
     program = Path(__file__).parents[2] / "examples/strategies/selfish.py"
     arguments = {"set": {"blocks": 50}, "strategy": {"selfish": f"'{sys.executable}' '{program}'"}, "repeat": 2, "out": tmp_path}
@@ -110,7 +138,7 @@ def test_warning_of_all_runs_is_given_once():
         ("--help", {}, "selfish-mining"),
         (SHORT | {"network": {"latncy": 1}}, {}, r"(?s)^scenario.toml.*unknown key.*network = \{ latncy = 1"),
         (SHORT, {"graph": nx.Graph([(3, 4, {"latency": 5})])}, r"(?s)has no unit.*3,4,5"),
-        (SHORT, {"set": {"gamma": 0.5}}, "`gamma` has no effect"),
+        (SHORT, {"set": {"jitter": "5ms"}}, "`jitter` has no effect"),
         (SHORT, {"repeat": 0}, "--repeat"),
         (SHORT, {"set": {"latency": []}}, "at least one value"),
     ],

@@ -14,8 +14,8 @@ fn has_effect(scenario: &Scenario, key: &str) -> bool {
     scenario.inputs.effects.iter().any(|effect| effect.key == key && effect.absence().is_none())
 }
 
-/// Fails if a setting has no effect in any point. An effect in one point is enough, because the
-/// other points then serve as controls.
+/// Fails if a setting has no effect in any point, and the results would therefore be wrong. An
+/// effect in one point is enough, because the other points then serve as controls.
 ///
 /// A setting from the scenario's file is also accepted if only a `--set` flag has made it
 /// ineffective. To detect that, `without_flags` loads the scenario as its file defines it.
@@ -30,9 +30,12 @@ pub(super) fn settings_take_effect(
         !scenarios().any(applies) && (effect.is_flag || !without_flags.iter().any(applies))
     };
     let effects = scenarios().flat_map(|scenario| &scenario.inputs.effects);
-    let ignored = effects.unique_by(|effect| effect.key).find(is_ignored);
+    let ignored = effects
+        .filter(|effect| effect.is_misleading())
+        .unique_by(|effect| effect.key)
+        .find(is_ignored);
     match ignored.and_then(Effect::absence) {
-        Some(text) => Err(LabError::invalid(format!("{text}; change that, or remove the setting"))),
+        Some(text) => Err(LabError::invalid(text)),
         None => Ok(()),
     }
 }
@@ -44,8 +47,8 @@ pub(super) fn topology_stays(points: &[Point]) -> Result<(), LabError> {
         return Ok(());
     }
     Err(LabError::invalid(
-        "the default topology would change along the sweep, from mesh to random:8 above 16 nodes; \
-         choose one, as with --set topology=mesh",
+        "the default topology would change along the sweep, from mesh to random:8 above 16 nodes, \
+         unless `topology` is set",
     ))
 }
 

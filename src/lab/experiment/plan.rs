@@ -119,21 +119,18 @@ impl Plan {
         Ok(())
     }
 
-    /// Fails if the links or the jitter of a scenario do not fit the random network of some repeat.
+    /// Fails if the links that a scenario names do not fit the random network of some repeat.
     fn check_repeats(&self, combination: usize, first: &Scenario) -> Result<(), LabError> {
         let config = &first.config;
         let names_links = !config.links.is_empty() || !first.steps.is_empty();
-        let needs_latency = config.placement.is_some() && !config.link.jitter.is_zero();
-        let depends_on_seed = first.has_random_network && (names_links || needs_latency);
-        if !depends_on_seed {
+        if !(first.has_random_network && names_links) {
             return Ok(());
         }
         for repeat in 1..self.request.repeat as u64 {
             self.scenario(combination, repeat).map_err(|error| {
                 LabError::invalid(format!(
                     "the scenario does not fit the random network of seed {}, which --repeat \
-                     reaches: {error}\ngive each link that the scenario names `up = true`, or set \
-                     `topology_seed` to keep one network",
+                     reaches: {error}\nonly `topology_seed` keeps one network for all repeats",
                     first.config.seed + repeat
                 ))
             })?;

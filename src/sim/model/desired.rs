@@ -29,6 +29,7 @@ use crate::error::LabError;
 /// The desired state of the link between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link {
+    /// The shape as the user has set it, so that a capped jitter returns when the latency rises.
     pub shape: LinkShape,
     /// Whether the link is switched on. A partition blocks a link without changing this.
     pub up: bool,
@@ -268,7 +269,7 @@ impl DesiredState {
         self.links
             .iter()
             .filter(move |((a, b), link)| link.up && side[*a] == side[*b])
-            .map(|(edge, link)| (*edge, link.shape))
+            .map(|(edge, link)| (*edge, link.shape.with_capped_jitter()))
     }
 
     /// Returns the sets of `nodes` that can reach each other without passing other nodes.
@@ -600,7 +601,7 @@ impl DesiredState {
             a,
             b,
             latency_ms: millis(link.shape.latency),
-            jitter_ms: millis(link.shape.jitter),
+            jitter_ms: millis(link.shape.with_capped_jitter().jitter),
             bandwidth: link.shape.bandwidth,
             up: link.up,
         });

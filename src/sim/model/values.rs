@@ -165,6 +165,14 @@ pub struct LinkShape {
     pub bandwidth: Option<u64>,
 }
 
+impl LinkShape {
+    /// Returns the shape as the link applies it. No delay is negative, so a jitter above the latency
+    /// would raise the mean delay.
+    pub(crate) fn with_capped_jitter(self) -> Self {
+        Self { jitter: self.jitter.min(self.latency), ..self }
+    }
+}
+
 /// A node's own bandwidth in bits per second, which all its links share. `None` is unlimited.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct NodeBandwidth {

@@ -26,8 +26,8 @@ type Limit = (bool, &'static str);
 /// Returns a sentence for each limit that applies to the run.
 pub fn limits(scenario: &Scenario, seen: &Observations) -> Vec<Cow<'static, str>> {
     let candidates = [of_attackers(scenario), of_links(scenario, seen), of_timeline(scenario)];
-    // Also name each setting that has no effect in this run. An experiment allows such a setting if
-    // it has an effect in another run of the sweep, or if a `--set` flag made it ineffective.
+    // Also name each setting that has no effect in this run. An experiment rejects only those
+    // without which its results would be wrong.
     let absences = scenario.inputs.effects.iter().filter_map(Effect::absence);
     candidates
         .into_iter()
@@ -101,6 +101,10 @@ fn of_links(scenario: &Scenario, seen: &Observations) -> Vec<Limit> {
             scenario.inputs.has_simblock_regions,
             "SimBlock's regions apply round-trip times one way, so they overstate latencies and \
              stale rates.",
+        ),
+        (
+            scenario.inputs.has_capped_jitter,
+            "On a link whose latency is below its jitter, the jitter is capped at that latency.",
         ),
         (
             has_bandwidth,

@@ -30,6 +30,7 @@ fn limit_is_stated_only_where_it_applies() {
         (large, &["slow start", "own bandwidth", "compact blocks", "Validation"]),
         (cut, &["looks for no others", "difficulty is fixed", "calibrated"]),
         ("chain.retarget = 'quarry'", &["true timestamps"]),
+        ("network = { latency = '1ms', jitter = '5ms' }", &["jitter is capped"]),
         ("model.gamma = 0.5", &["`gamma` has no effect unless"]),
         ("step = [{ action = 'pay', from = 1, to = 2, amount = 1 }]", &["no coins"]),
         (&attacked("'selfish'", ""), &["without links", "only for the γ", "per hour"]),
@@ -88,6 +89,10 @@ fn reorg_rates_that_a_given_gamma_distorts_are_withheld() {
 fn consequence_of_a_setting_causes_a_warning() {
     for (text, expected) in [
         ("chain = { retarget = 'quarry', half_life = '501s' }", "at most 500 s"),
+        (
+            "network = { nodes = 5, topology = 'random:3' }\nstep = [{ action = 'add' }]",
+            "one link fewer",
+        ),
         ("step = [{ title = 'Change', show = 'coins' }]", "will be empty"),
     ] {
         let warnings = summary(text)["warnings"].to_string();

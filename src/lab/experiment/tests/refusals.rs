@@ -79,18 +79,11 @@ fn setting_is_refused_until_what_it_needs_is_set() {
     let table = "network.nodes = 2\nlink = [{ a = 1, b = 2, jitter = 0 }]";
     let [written, placed] =
         [full, plain].map(|links| format!("{links}\nnetwork.nodes = 'nodes.csv'"));
-    let compact = "relay=compact miss_rate=0.5 block_size=1MB";
+    let race = "node = [{}, {}, { strategy = 'race', confirmations = 2 }]";
     for (text, flags, needed_text, needed_flags) in [
-        ("", "gamma=0.5", SELFISH, ""),
-        ("", "reaction_delay=1s", SELFISH, ""),
-        ("", "miss_rate=0.5", "", "relay=compact block_size=1MB"),
-        ("", "miss_rate=0.5 relay=compact", "", "traffic=5"),
-        ("", "miss_size=0.5", "model.upload = '1mbit'", compact),
-        ("", "block_size=1MB", "", "upload=8mbit"),
-        ("", "bandwidth=1mbit", "", "traffic=5"),
-        ("", "download=1mbit", "", "block_size=1MB"),
-        ("", "max_block_size=1000,2000", "", "traffic=5"),
-        ("", "topology_seed=1,2", "", "nodes=9 topology=random:4"),
+        (race, "gamma=0.5", SELFISH, ""),
+        ("", "jitter=1s", "", "latency=1ms"),
+        ("model.block_size = '1MB'", "max_block_size=1000,2000", "", "traffic=5"),
         (lone, "latency=1s", &linked, ""),
         (lone, "regions=internet-2019", &linked, ""),
         (full, "latency=1s", plain, ""),
@@ -101,6 +94,23 @@ fn setting_is_refused_until_what_it_needs_is_set() {
         let cause = format!("`{}` has no effect", flags.split('=').next().unwrap());
         let all = format!("{flags} {needed_flags}");
         assert_refused(&[[text, flags, &cause, needed_text, &all]]);
+    }
+}
+
+#[test]
+fn setting_that_cannot_make_the_results_wrong_is_accepted() {
+    for (text, flags) in [
+        ("", "gamma=0.5 reaction_delay=1s"),
+        ("", "miss_rate=0.5 miss_size=0.5"),
+        ("", "block_size=1MB"),
+        ("", "bandwidth=56kbit download=1mbit"),
+        ("", "max_block_size=1000,2000"),
+        ("", "topology_seed=1,2"),
+        ("", "jitter=10ms regions=internet-2019 nodes=12 repeat=3"),
+        ("network = { latency = '1s', links = 'full.csv' }", ""),
+        ("step = [{ action = 'add' }]", "topology=random:3 nodes=5"),
+    ] {
+        assert_eq!(refusal(text, flags), "", "{text} {flags}");
     }
 }
 
@@ -116,17 +126,14 @@ fn real_nodes_refuse_delays_that_they_would_not_have() {
 
 #[test]
 fn setting_may_lack_its_effect_in_a_control_or_because_of_a_flag() {
-    let text = "parameters.strategy = 'selfish'\nnode = [{}, { strategy = '$strategy' }]";
-    let with_gamma = format!("{text}\nmodel.gamma = 0.5");
-    let (honest, both) = ("strategy=honest gamma=1", "strategy=honest,selfish gamma=1");
     let latency = "network.latency = '1s'";
-    let replaced = format!("{latency}\nnetwork.links = 'full.csv'");
+    let jitter = "network = { latency = '1s', jitter = '1s' }";
     assert_refused(&[
-        [text, honest, "`gamma`", text, both],
-        ["model.gamma = 0.5", "nodes=5", "`gamma`", &with_gamma, "strategy=honest"],
-        [&replaced, "", "`latency`", latency, "links=full.csv"],
+        ["", "jitter=1s latency=0", "`jitter`", "", "jitter=1s latency=0,1s"],
+        ["network.jitter = '1s'", "", "`jitter`", jitter, "latency=0"],
+        ["", "links=full.csv latency=1s", "`latency`", latency, "links=full.csv"],
         // The value 0 needs nothing, which does not excuse the other one.
-        ["", "miss_rate=0,0.5", "`miss_rate`", "", "miss_rate=0"],
+        ["", "jitter=0,1s", "`jitter`", "", "jitter=0"],
     ]);
 }
 
@@ -137,10 +144,9 @@ fn scenario_that_leaves_something_open_is_refused() {
     let outside = "node = [{ strategy = 'selfish' }]";
     let confirmed = outside.replace("'selfish'", "'selfish', linked = false");
     let (instant, given) = ("hop_delay=0 reaction_delay=0", "gamma=0.5");
-    let (tied, jitter) = (format!("{instant} {given}"), "jitter=2s latency=1s");
+    let tied = format!("{instant} {given}");
     let reorgs = format!("{SELFISH}\nassert = [{{ metric = 'reorgs', min = 1 }}]");
     let add = "step = [{ action = 'add' }]";
-    let (odd, even) = ("topology=random:3 nodes=5", "topology=random:3 nodes=6");
     let (full, with_default) = ("links=full.csv", "links=full.csv latency=0");
     let (blank, filled) = ("links=blank.csv", "links=blank.csv latency=1s");
     let [number, name] =
@@ -152,15 +158,6 @@ fn scenario_that_leaves_something_open_is_refused() {
         [outside, graph, "`linked = false`", &confirmed, graph],
         [SELFISH, instant, "simultaneous", SELFISH, &tied],
         [&reorgs, given, "counts reorgs", &reorgs, ""],
-        ["", jitter, "exceeds its latency", "", "jitter=1s latency=1s"],
-        [
-            "",
-            "jitter=1s regions=internet-2019",
-            "exceeds its latency",
-            "",
-            "jitter=1ms regions=internet-2019",
-        ],
-        [add, odd, "one link fewer", add, even],
         [add, full, "that the scenario adds", add, with_default],
     ]);
 }
@@ -188,7 +185,7 @@ fn sweep_that_changes_more_or_less_than_its_keys_is_refused() {
     assert_refused(&[
         ["", "nodes=16,17", "default topology", "", "nodes=16,17 topology=mesh"],
         ["", "seed=1,2 repeat=2", "same run as seed 2", "", "seed=1,3 repeat=2"],
-        [&link, seeds, "set `topology_seed`", &created, seeds],
+        [&link, seeds, "`topology_seed`", &created, seeds],
         ["", "finds blocks=5,6", "replaces [end]", "", "finds"],
         ["", "finds block_time=1s,2s", "the block time", "", "finds latency=1s,2s"],
         [share, "finds alpha=0.1,0.2", "the shares", share, "finds"],

@@ -1,5 +1,5 @@
 //! Finds the settings that have an effect only together with others, so that the user can be told
-//! when one does nothing. For example, `bandwidth` changes nothing while all blocks are empty.
+//! when one does nothing. For example, `block_size` changes nothing while no bandwidth is limited.
 
 use std::time::Duration;
 
@@ -25,29 +25,47 @@ pub struct Effect {
     pub key: &'static str,
     /// Whether its value comes from `--set`.
     pub is_flag: bool,
-    /// The unmet requirement, in words that follow "has no effect unless". It is `None` if the
-    /// setting has an effect.
-    lacks: Option<&'static str>,
+    /// The unmet requirement. It is `None` if the setting has an effect.
+    lacks: Option<Requirement>,
 }
 
 impl Effect {
     /// Says why the setting has no effect, if it has none.
     pub fn absence(&self) -> Option<String> {
-        self.lacks.map(|lacks| format!("`{}` has no effect unless {lacks}", self.key))
+        self.lacks.map(|lacks| format!("`{}` has no effect unless {}", self.key, lacks.text))
+    }
+
+    /// Whether the results would differ from those of the network that the setting describes.
+    pub fn is_misleading(&self) -> bool {
+        self.lacks.is_some_and(|lacks| lacks.is_essential)
     }
 }
 
 /// Something that a setting needs in order to have an effect.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Requirement {
     is_met: bool,
+    /// Whether a run without it contradicts the setting. Otherwise the setting has nothing to act
+    /// on, as `gamma` without an attacker, and the results are right.
+    is_essential: bool,
     /// The requirement, in words that follow "has no effect unless".
     text: &'static str,
+}
+
+impl Requirement {
+    const fn essential(is_met: bool, text: &'static str) -> Self {
+        Self { is_met, is_essential: true, text }
+    }
+
+    const fn harmless(is_met: bool, text: &'static str) -> Self {
+        Self { is_met, is_essential: false, text }
+    }
 }
 
 /// What the links are like at the start.
 pub(super) struct Links {
     count: usize,
+    has_latency: bool,
     has_bandwidth: bool,
 }
 
@@ -55,6 +73,7 @@ impl Links {
     pub(super) fn of(desired: &DesiredState) -> Self {
         Self {
             count: desired.links.len(),
+            has_latency: desired.links.values().any(|link| !link.shape.latency.is_zero()),
             has_bandwidth: desired.links.values().any(|link| link.shape.bandwidth.is_some()),
         }
     }
@@ -93,6 +112,7 @@ impl Parts<'_> {
         let links = self.needs_links();
         let needs_default = |key, has_value| Requirement {
             is_met: self.uses_default(key, has_value),
+            is_essential: self.is_flag(key),
             text: "some link gets no such value from the file of links or from a [[link]] table",
         };
 
@@ -102,16 +122,21 @@ impl Parts<'_> {
         }
         if is_positive(network.jitter) {
             let default = needs_default("jitter", |link| link.jitter.is_some());
-            effects.push(self.effect("jitter", &[links, default]));
+            let latency = Requirement::essential(
+                self.has_latency(),
+                "a link has a latency, which limits its jitter",
+            );
+            effects.push(self.effect("jitter", &[links, default, latency]));
         }
         if is_limited(network.bandwidth) {
             let default = needs_default("bandwidth", |link| link.bandwidth.is_some());
-            effects.push(self.effect("bandwidth", &[links, default, self.needs_contents()]));
+            effects.push(self.effect("bandwidth", &[links, default]));
         }
         if network.regions.is_some() {
             let gives_latency = self.uses_default("regions", |link| link.latency.is_some());
             let usage = Requirement {
                 is_met: gives_latency || self.names_regions,
+                is_essential: self.is_flag("regions"),
                 text: "some link gets no latency from the file of links or from a [[link]] table",
             };
             effects.push(self.effect("regions", &[links, usage]));
@@ -121,23 +146,25 @@ impl Parts<'_> {
     /// Adds the settings that are checked only if they come from `--set`.
     fn add_flag_effects(&self, effects: &mut Vec<Effect>) {
         if self.is_flag("topology_seed") {
-            let randomness = Requirement {
-                is_met: self.is_random || self.adds_links(),
-                text: "the topology or the regions of the nodes are random",
-            };
+            let randomness = Requirement::harmless(
+                self.is_random || self.adds_links(),
+                "the topology or the regions of the nodes are random",
+            );
             effects.push(self.effect("topology_seed", &[randomness]));
         }
         if self.is_flag("max_block_size") {
-            let payments = Requirement {
-                is_met: self.has_payments() && self.config.model.block_size.is_none(),
-                text: "`traffic` or a payment fills the blocks, and `block_size` is not set",
-            };
-            effects.push(self.effect("max_block_size", &[payments]));
+            let is_free = self.config.model.block_size.is_none();
+            let free_size = Requirement::essential(is_free, "`block_size` is not set");
+            let payments = Requirement::harmless(
+                self.has_payments(),
+                "`traffic` or a payment fills the blocks",
+            );
+            effects.push(self.effect("max_block_size", &[free_size, payments]));
         }
         let table = &self.file.model;
         for (key, rate) in [("upload", table.upload), ("download", table.download)] {
             if self.is_flag(key) && is_limited(rate) {
-                effects.push(self.effect(key, &[self.needs_links(), self.needs_contents()]));
+                effects.push(self.effect(key, &[self.needs_links()]));
             }
         }
     }
@@ -147,11 +174,13 @@ impl Parts<'_> {
         let model = &self.config.model;
         let has_misses = model.relay == Relay::Compact && model.miss_rate > 0.0;
         let bandwidth =
-            Requirement { is_met: self.has_bandwidth(), text: "a link or a node has a bandwidth" };
+            Requirement::harmless(self.has_bandwidth(), "a link or a node has a bandwidth");
 
         if model.gamma.is_some() {
             let ties = Requirement {
                 is_met: self.attackers.iter().any(|role| !role.kind.is_race()),
+                // The `race` strategy would succeed more often if it won ties.
+                is_essential: !self.attackers.is_empty(),
                 text: "a node has a strategy that forces ties",
             };
             effects.push(self.effect("gamma", &[ties]));
@@ -161,12 +190,12 @@ impl Parts<'_> {
             effects.push(self.effect("block_size", &[cost]));
         }
         if model.miss_rate > 0.0 {
-            let relay = Requirement { is_met: has_misses, text: "`relay` is \"compact\"" };
+            let relay = Requirement::harmless(has_misses, "`relay` is \"compact\"");
             effects.push(self.effect("miss_rate", &[relay, self.needs_contents()]));
         }
         if model.miss_size != Model::default().miss_size {
             let misses =
-                Requirement { is_met: has_misses, text: "compact relay has a `miss_rate` above 0" };
+                Requirement::harmless(has_misses, "compact relay has a `miss_rate` above 0");
             effects.push(self.effect("miss_size", &[misses, bandwidth]));
         }
     }
@@ -175,10 +204,10 @@ impl Parts<'_> {
     fn add_delay_effects(&self, effects: &mut Vec<Effect>) {
         let model = &self.config.model;
         let is_set = |key, delay| self.is_flag(key) || delay > MAX_REAL_DELAY;
-        let simulator = Requirement {
-            is_met: self.config.backend == BackendKind::Simulator,
-            text: "the simulator runs the scenario, because real nodes have delays of their own",
-        };
+        let simulator = Requirement::essential(
+            self.config.backend == BackendKind::Simulator,
+            "the simulator runs the scenario, because real nodes have delays of their own",
+        );
 
         for (key, delay) in [("hop_delay", model.hop), ("validation_delay", model.validation)] {
             if is_set(key, delay) {
@@ -187,7 +216,7 @@ impl Parts<'_> {
         }
         if is_set("reaction_delay", model.reaction) {
             let attacker =
-                Requirement { is_met: !self.attackers.is_empty(), text: "a node has a strategy" };
+                Requirement::harmless(!self.attackers.is_empty(), "a node has a strategy");
             effects.push(self.effect("reaction_delay", &[simulator, attacker]));
         }
     }
@@ -195,7 +224,7 @@ impl Parts<'_> {
     /// Describes the setting `key`, with the first of its requirements that is not met.
     fn effect(&self, key: &'static str, requirements: &[Requirement]) -> Effect {
         let unmet = requirements.iter().find(|requirement| !requirement.is_met);
-        Effect { key, is_flag: self.is_flag(key), lacks: unmet.map(|requirement| requirement.text) }
+        Effect { key, is_flag: self.is_flag(key), lacks: unmet.copied() }
     }
 
     /// Whether the value of `key` comes from `--set`.
@@ -208,18 +237,18 @@ impl Parts<'_> {
 
     /// The requirement that the network has links. Only a scenario with attackers can fail it.
     fn needs_links(&self) -> Requirement {
-        Requirement {
-            is_met: self.links.count > 0 || self.adds_links() || self.attackers.is_empty(),
-            text: "there are two honest nodes, or the attacker has `linked = true`",
-        }
+        Requirement::essential(
+            self.links.count > 0 || self.adds_links() || self.attackers.is_empty(),
+            "there are two honest nodes, or the attacker has `linked = true`",
+        )
     }
 
     /// The requirement that blocks are not empty.
     fn needs_contents(&self) -> Requirement {
-        Requirement {
-            is_met: self.has_payments() || self.config.model.block_size.is_some(),
-            text: "`traffic`, a payment or the simulator's `block_size` fills the blocks",
-        }
+        Requirement::harmless(
+            self.has_payments() || self.config.model.block_size.is_some(),
+            "`traffic`, a payment or the simulator's `block_size` fills the blocks",
+        )
     }
 
     /// Whether the default that `key` gives the links counts as used. `has_value` says whether a link
@@ -252,6 +281,15 @@ impl Parts<'_> {
     fn has_payments(&self) -> bool {
         self.config.traffic > 0.0
             || self.has_action(|action| matches!(action, Action::Traffic { .. } | Action::Pay(_)))
+    }
+
+    /// Whether a link has a latency at some time.
+    fn has_latency(&self) -> bool {
+        self.links.has_latency
+            || !self.config.link.latency.is_zero()
+            || self.has_action(
+                |action| matches!(action, Action::Link(link) if is_positive(link.latency)),
+            )
     }
 
     /// Whether a link or a node has a limited bandwidth at some time.

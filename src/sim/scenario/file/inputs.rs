@@ -37,6 +37,8 @@ pub struct Inputs {
     pub(crate) keeps_random_network: bool,
     /// Whether link latencies come from one of the built-in `simblock` tables of regions.
     pub(crate) has_simblock_regions: bool,
+    /// Whether a link starts with a jitter above its latency, which is capped.
+    pub(crate) has_capped_jitter: bool,
 }
 
 impl Inputs {

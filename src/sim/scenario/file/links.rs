@@ -137,7 +137,7 @@ pub(super) fn topology(
     names: Names<'_>,
     rotation: Rotation,
     backend: BackendKind,
-    doubts: &mut Vec<String>,
+    warnings: &mut Vec<String>,
 ) -> Parsed<Topology> {
     let mut linked: Vec<_> = names.linked().collect();
     let named = match &network.topology {
@@ -150,9 +150,9 @@ pub(super) fn topology(
 
     let is_uneven = has_odd_degree(network) && size % 2 == 1;
     if is_uneven && rotation == Rotation::None {
-        doubts.push(format!(
+        warnings.push(format!(
             "{} has one link fewer than the other nodes with every seed, because the scenario adds \
-             nodes or names links; use an even degree or an even number of nodes",
+             nodes or names links",
             names.names[linked[size - 1] - 1]
         ));
     }

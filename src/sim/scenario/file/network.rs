@@ -92,8 +92,8 @@ pub(super) fn validate(
         links_from_file(link_file, file, root, names, has_default, &mut reader.inputs, backend)?
     } else {
         let rotation = if links::adds_nodes(root) { Rotation::None } else { rotation };
-        let doubts = &mut reader.inputs.doubts;
-        let topology = links::topology(network, links_cursor, names, rotation, backend, doubts)?;
+        let warnings = &mut reader.inputs.warnings;
+        let topology = links::topology(network, links_cursor, names, rotation, backend, warnings)?;
         InitialLinks { topology, settings: Vec::new() }
     };
 
@@ -128,7 +128,9 @@ pub(super) fn validate(
     let program_nodes = programs.iter().map(|(node, _)| node);
     inputs.doubts.extend(inputs.numbers.doubt(root, program_nodes, names.names));
     inputs.doubts.extend(unplaced_attacker(network, &config, &nodes.tables, names));
-    inputs.doubts.extend(unusable_delays(&config, &desired, &attackers));
+    inputs.doubts.extend(instant_ties(&config, &desired, &attackers));
+    inputs.has_capped_jitter =
+        desired.links.values().any(|link| link.shape.jitter > link.shape.latency);
     Ok(Network { config, desired, attackers })
 }
 
@@ -157,7 +159,7 @@ fn links_from_file(
     backend: BackendKind,
 ) -> Parsed<InitialLinks> {
     if !has_default_latency {
-        link_file.check_weights()?;
+        inputs.warnings.extend(link_file.check_unread_latency()?);
     }
     let mut links =
         link_file.links(names.names, |node| names.check_linked(node), backend, inputs)?;
@@ -232,27 +234,15 @@ fn unplaced_attacker(
     ))
 }
 
-/// Finds delays with which the network would not behave as they suggest.
-fn unusable_delays(
-    config: &LabConfig,
-    desired: &DesiredState,
-    attackers: &[Role],
-) -> Option<String> {
+/// Finds ties that neither `gamma` nor any delay decides.
+fn instant_ties(config: &LabConfig, desired: &DesiredState, attackers: &[Role]) -> Option<String> {
     let model = &config.model;
-    let shapes = || desired.links.values().map(|link| link.shape);
-    if shapes().any(|shape| shape.jitter > shape.latency) {
-        return Some(
-            "the jitter of a link exceeds its latency, which would raise the mean delay, because no \
-             delay is negative; lower `jitter`, or raise `latency`"
-                .to_owned(),
-        );
-    }
-
+    let mut shapes = desired.open_links().map(|(_, shape)| shape);
     let has_open_ties = attackers.iter().any(|role| !role.kind.is_race())
         && model.known_gamma().is_none()
         && config.backend == BackendKind::Simulator;
     let is_instant = model.reaction.is_zero() && model.hop.is_zero() && model.bandwidths.is_empty();
-    (has_open_ties && is_instant && shapes().any(|shape| shape == LinkShape::default())).then(|| {
+    (has_open_ties && is_instant && shapes.any(|shape| shape == LinkShape::default())).then(|| {
         "without any delay, the order of simultaneous messages would decide the ties, which says \
          nothing about a real network; set `gamma` or a latency"
             .to_owned()

@@ -101,7 +101,8 @@ pub(super) struct NetworkTable {
     pub(super) regions: Option<String>,
     /// The one-way delay of every link, in addition to that between its regions. The default is 0.
     pub(super) latency: Option<Delay>,
-    /// How much that delay varies at random, in either direction. The default is 0.
+    /// How much that delay varies at random, in either direction, up to the latency of each link.
+    /// The default is 0.
     pub(super) jitter: Option<Delay>,
     /// The rate at which each link carries data. The default is `"unlimited"`.
     pub(super) bandwidth: Option<Bandwidth>,
