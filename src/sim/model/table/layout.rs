@@ -152,14 +152,15 @@ impl<'a> Table<'a> {
     }
 }
 
-/// The seconds of the unit with which a cell of a title ends, as in `Latency in µs`. The title
-/// `Latency of 50 ms` gives its table no unit, and neither does `Cities in the US`.
+/// The seconds of the unit in brackets or at the end of a title, as in `Latency in µs`. The title
+/// `Latency of 50 ms` names no unit of its table, and neither does `Cities in the US`.
 fn unit_of_title(cell: &str) -> Option<f64> {
-    let cell = clean(cell);
-    let (start, unit) = Kind::Time.split_heading(cell)?;
-    let is_quantity = start.ends_with(|c: char| c.is_ascii_digit());
-    let has_capitals = cell[start.len()..].contains(char::is_uppercase);
-    (!is_quantity && !has_capitals).then_some(unit)
+    clean(cell).split_inclusive([')', ']']).find_map(|phrase| {
+        let (start, unit) = Kind::Time.split_heading(phrase)?;
+        let is_quantity = start.ends_with(|c: char| c.is_ascii_digit());
+        let has_capitals = phrase[start.len()..].contains(char::is_uppercase);
+        (!is_quantity && !has_capitals).then_some(unit)
+    })
 }
 
 /// Whether each cell of a row is a unit or blank.

@@ -33,7 +33,7 @@ pub enum Kind {
 
 /// Whether a character can stand between a name and its unit, or around the unit.
 fn is_separator(c: char) -> bool {
-    c.is_whitespace() || "_-.,:()[]".contains(c)
+    c.is_whitespace() || "_-.,:()[]（）".contains(c)
 }
 
 impl Kind {
@@ -61,6 +61,9 @@ impl Kind {
             return None;
         }
         let lowercase = unit.to_lowercase();
+        if dimension == Dimension::Seconds && ["ns", "nanoseconds"].contains(&&*lowercase) {
+            return Some(1e-9);
+        }
         let standard = match SPELLINGS.iter().find(|(_, others)| others.contains(&&*lowercase)) {
             Some((standard, _)) => *standard,
             None if lowercase.contains("bit") => lowercase.as_str(),

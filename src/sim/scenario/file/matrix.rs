@@ -116,7 +116,11 @@ fn unit_of_corner(corner: &str) -> Result<Option<f64>, String> {
         return Err(format!("{} means round trips, but a latency is one-way", shown(corner)));
     }
     let is_country = corner.contains("US") && !lowercase.contains("latency");
-    Ok(Kind::Delay.split_heading(corner).map(|(_, unit)| unit).filter(|_| !is_country))
+    let mut phrases = corner.split_inclusive([')', ']']);
+    Ok(phrases
+        .find_map(|phrase| Kind::Delay.split_heading(phrase))
+        .map(|(_, unit)| unit)
+        .filter(|_| !is_country))
 }
 
 /// Returns the columns of the header that are regions. The names of the rows are at `label_index`.
@@ -310,6 +314,7 @@ mod tests {
             "\"north\",\"South Pole\"\n\"north\",10,80\n\"South Pole\",81,0\n",
             ",,,\n,,north,South Pole,\n,north,0.01s,\"80.5\",\n,South Pole,,,\n",
             "Latency (µs),north,South Pole\nnorth,10000,80500\nSouth Pole,80500,0\n",
+            "Latency (ns) to,north,South Pole（s）\nnorth,1e7,0.0805\nSouth Pole,,0\n",
             "s,north,South Pole\nnorth,0.01,0.0805\nSouth Pole,80.5 ms,0\n",
             ",north_us,South Pole [s]\nnorth,10000,0.0805\nSouth Pole,80500,0\n",
             ",north (s),South Pole (s)\nnorth (s),0.01,0.0805\nSouth Pole (s),,0\n",
@@ -346,6 +351,7 @@ mod tests {
             (",a,b\na,1\nb,,1\n", (2, 3), "between \"a\" and \"b\" is missing"),
             (";a;b\na;1;1.250\nb;;1\n", (2, 0), "thousands separator"),
             ("Latency in µs\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
+            ("Latency (s) of cities\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
             ("RTT (ms),a,b\na,1,2\nb,2,1\n", (1, 1), "round trips"),
             (",a,b,c\na,1,2,True\nb,2,1,False\n", (2, 4), "invalid latency"),
         ] {

@@ -195,7 +195,7 @@ impl<'a> LinkFile<'a> {
     /// to have latencies that Quarry has not read, and returns a warning about its weights.
     pub(crate) fn check_unread_latency(&self) -> Parsed<Option<String>> {
         if let Some((line, message)) = &self.list.unread_latency {
-            let message = format!("the links have no latency, and {message}");
+            let message = format!("the links have no latency, nor is `latency` set, and {message}");
             return Err(self.origin.error(*line, message));
         }
         let lacks_latency = self.list.rows.iter().all(|row| row.settings.latency.is_none());

@@ -245,7 +245,7 @@ fn input_that_would_be_ignored_or_guessed_is_rejected() {
     let named = "network.nodes = 2\nnode = [{ name = 'n2' }]";
     for (text, file, nodes, expected) in [
         ("", "from,to,latency_ms\na,b,NA", "", "has no value"),
-        ("", "a b 50\nb c 50", "", "line 1: the links have no latency, and \"50\" in column 3"),
+        ("", "a b 50\nb c 50", "", "\"50\" in column 3, which has no heading"),
         ("", "from,to,Dauer\na,b,50", "", "unknown column \"Dauer\""),
         ("network.latency = 0", "from,to,weight\na,b,40ms", "", "unknown column \"weight\""),
         ("", ",0,1,2\n0,1,2,50", "", "more than two cells"),
