@@ -341,6 +341,7 @@ mod tests {
             ("found_at,miner\n#TODO\n#0,1\n# A, B\n####", "there are no finds"),
             ("found_at,miner\nNaN,1", "line 2: invalid found_at"),
             ("found_at,miner\n1e13,1", "line 2: invalid found_at"),
+            ("In minutes since the start\nfound_at,miner\n5,1", "has no unit"),
             ("Times in ms\nfound_at,miner\n500,1", "line 3: the found_at \"500\" has no unit"),
             ("found_at_s,miner\nms,\n500,1", "another unit in the row below"),
             ("found_at,miner\n,1", "line 2: invalid found_at"),

@@ -7,7 +7,7 @@ use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_core::util::input::clean;
 
-use super::units::Kind;
+use super::units::{Kind, time_unit_in};
 use crate::model::spreadsheet::{
     MAX_HEADER_ROW, MAX_ROW_BYTES, delimiters, is_comment, is_missing, oversized_row, rows,
 };
@@ -95,7 +95,7 @@ impl<'a> Table<'a> {
         let has_no_name = |row: &StringRecord| clean(row.get(name_column).unwrap_or("")).is_empty();
         let units =
             self.rows_below().next().filter(|(_, row)| has_no_name(row) && is_units_row(row));
-        let title_unit = self.rows_above().find_map(|(_, row)| row.iter().find_map(unit_of_title));
+        let title_unit = self.rows_above().find_map(|(_, row)| row.iter().find_map(time_unit_in));
         Self { units, title_unit, ..self }
     }
 
@@ -150,17 +150,6 @@ impl<'a> Table<'a> {
         let last_cell = &last_row[last_row.len() - 1];
         last_cell.contains('\n') && self.text.matches('"').count() % 2 == 1
     }
-}
-
-/// The seconds of the unit in brackets or at the end of a title, as in `Latency in µs`. The title
-/// `Latency of 50 ms` names no unit of its table, and neither does `Cities in the US`.
-fn unit_of_title(cell: &str) -> Option<f64> {
-    clean(cell).split_inclusive([')', ']']).find_map(|phrase| {
-        let (start, unit) = Kind::Time.split_heading(phrase)?;
-        let is_quantity = start.ends_with(|c: char| c.is_ascii_digit());
-        let has_capitals = phrase[start.len()..].contains(char::is_uppercase);
-        (!is_quantity && !has_capitals).then_some(unit)
-    })
 }
 
 /// Whether each cell of a row is a unit or blank.

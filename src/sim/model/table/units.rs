@@ -36,6 +36,53 @@ fn is_separator(c: char) -> bool {
     c.is_whitespace() || "_-.,:()[]（）".contains(c)
 }
 
+/// Whether a word of a heading such as `latencyMs` starts at `index`.
+fn is_camel_boundary(text: &str, index: usize) -> bool {
+    text[..index].ends_with(char::is_lowercase) && text[index..].starts_with(char::is_uppercase)
+}
+
+/// Returns the words of a heading in their case, each with the character before it. The boundary in
+/// `latencyMs` counts as `_`.
+fn delimited_words(text: &str) -> Vec<(char, &str)> {
+    let mut words = Vec::new();
+    let (mut before, mut start) = (' ', 0);
+    for (index, c) in text.char_indices().chain([(text.len(), ' ')]) {
+        if c.is_alphanumeric() && !is_camel_boundary(text, index) {
+            continue;
+        }
+        if index > start {
+            words.push((before, &text[start..index]));
+        }
+        (before, start) =
+            if c.is_alphanumeric() { ('_', index) } else { (c, index + c.len_utf8()) };
+    }
+    words
+}
+
+/// The words of a heading, in lower case.
+pub(crate) fn words(heading: &str) -> Vec<String> {
+    delimited_words(heading).into_iter().map(|(_, word)| word.to_lowercase()).collect()
+}
+
+/// The seconds of a unit of time that a title names, as `Latency in µs (median)` does. The titles
+/// `Latency of 50 ms`, `Second run` and `Latency in US cities` name none.
+pub(crate) fn time_unit_in(title: &str) -> Option<f64> {
+    let words = delimited_words(title);
+    let previous_words = std::iter::once("").chain(words.iter().map(|(_, word)| *word));
+    words.iter().zip(previous_words).find_map(|(&(before, word), previous)| {
+        let size = Kind::Time.unit_size(word)?;
+        let lowercase = word.to_lowercase();
+        let is_quantity = before == ' ' && previous.parse::<u64>().is_ok();
+        let is_distinct = lowercase.ends_with("seconds")
+            || ["ms", "µs", "μs", "ns"].contains(&lowercase.as_str());
+        let is_marked = "([（_".contains(before)
+            || ["in", "latency", "time"].iter().any(|mark| mark.eq_ignore_ascii_case(previous))
+            || title == "us";
+        let is_country = word == "US" && !title.contains("LATENCY");
+        (!is_quantity && (is_distinct || (is_marked && !is_country))).then_some(size)
+    })
+}
+
 impl Kind {
     /// The unit of the examples in messages.
     pub(super) const fn usual_unit(self) -> &'static str {
@@ -76,9 +123,10 @@ impl Kind {
     /// If a heading ends in a unit of this kind, returns the text before the unit, and its size.
     pub(crate) fn split_heading(self, heading: &str) -> Option<(&str, f64)> {
         let earliest = heading.len().saturating_sub(MAX_UNIT_BYTES);
-        let mut starts = heading
-            .char_indices()
-            .filter(|&(index, c)| index >= earliest && (index == 0 || c == '%' || is_separator(c)));
+        let mut starts = heading.char_indices().filter(|&(index, c)| {
+            let is_boundary = c == '%' || is_separator(c) || is_camel_boundary(heading, index);
+            index >= earliest && (index == 0 || is_boundary)
+        });
         starts.find_map(|(index, _)| {
             let (name, rest) = heading.split_at(index);
             let unit = rest.trim_start_matches(|c| c == '/' || is_separator(c));
@@ -86,8 +134,9 @@ impl Kind {
                 Some((word, unit)) if word.eq_ignore_ascii_case("in") => unit,
                 _ => unit,
             };
-            // `latency_min` usually means the minimum.
-            if self == Self::Delay && unit.trim_matches(is_separator).eq_ignore_ascii_case("min") {
+            // `latency_min` usually means the minimum, and `latency_m` has lost an `s`.
+            let bare = unit.trim_matches(is_separator).to_ascii_lowercase();
+            if self == Self::Delay && (bare == "min" || bare == "m") {
                 return None;
             }
             Some((name, self.unit_size(unit)?))

@@ -9,7 +9,9 @@ use quarry_core::util::input::clean;
 use crate::model::limits::YEAR;
 use crate::model::regions::{Region, is_same_name};
 use crate::model::spreadsheet::{is_comment, is_missing, shown};
-use crate::model::table::{Column, Kind, LineError, Table, is_truth_value, is_units_row, is_value};
+use crate::model::table::{
+    Column, Kind, LineError, Table, is_truth_value, is_units_row, is_value, time_unit_in, words,
+};
 use crate::model::values::NodeBandwidth;
 
 /// Maximum number of regions. Public tables of cities have about 250.
@@ -110,17 +112,22 @@ fn row_label<'a>(table: &Table<'_>, row: &'a StringRecord) -> Option<(usize, &'a
 /// Returns the seconds of the unit in the heading above the names of the rows, which applies to the
 /// whole matrix.
 fn unit_of_corner(corner: &str) -> Result<Option<f64>, String> {
-    let lowercase = corner.to_lowercase();
-    let mut words = lowercase.split(|c: char| !c.is_alphanumeric());
-    if words.any(|word| word == "rtt" || word == "ping") {
-        return Err(format!("{} means round trips, but a latency is one-way", shown(corner)));
+    // pandas writes the name of the index here.
+    if corner.eq_ignore_ascii_case("s") {
+        return Err(format!("{} can mean seconds, or be the heading of the names", shown(corner)));
     }
-    let is_country = corner.contains("US") && !lowercase.contains("latency");
-    let mut phrases = corner.split_inclusive([')', ']']);
-    Ok(phrases
-        .find_map(|phrase| Kind::Delay.split_heading(phrase))
-        .map(|(_, unit)| unit)
-        .filter(|_| !is_country))
+    Ok(time_unit_in(corner).filter(|unit| Kind::Delay.is_typical(*unit)))
+}
+
+/// Rejects a heading or a title which says that the matrix has round trips.
+fn check_one_way(text: &str) -> Result<(), String> {
+    let words = words(text);
+    let has_word = |wanted: &[&str]| words.iter().any(|word| wanted.contains(&word.as_str()));
+    let is_halved = has_word(&["half", "halved", "way"]) || text.replace(' ', "").contains("/2");
+    if has_word(&["rtt", "ping", "roundtrip", "trip"]) && !is_halved {
+        return Err(format!("{} means round trips, but a latency is one-way", shown(text)));
+    }
+    Ok(())
 }
 
 /// Returns the columns of the header that are regions. The names of the rows are at `label_index`.
@@ -178,7 +185,12 @@ fn parse_cells(
     labels: &[Label<'_>],
     label_index: usize,
 ) -> Result<Cells, MatrixError> {
-    let corner_unit = unit_of_corner(&table.headings[label_index])
+    for (line, row) in table.title() {
+        row.iter().try_for_each(check_one_way).map_err(|message| (line, message))?;
+    }
+    let corner = &table.headings[label_index];
+    let corner_unit = check_one_way(corner)
+        .and_then(|()| unit_of_corner(corner))
         .map_err(|message| error_at(table.line, label_index, message))?;
     let mut columns = Vec::new();
     for label in labels {
@@ -315,7 +327,10 @@ mod tests {
             ",,,\n,,north,South Pole,\n,north,0.01s,\"80.5\",\n,South Pole,,,\n",
             "Latency (µs),north,South Pole\nnorth,10000,80500\nSouth Pole,80500,0\n",
             "Latency (ns) to,north,South Pole（s）\nnorth,1e7,0.0805\nSouth Pole,,0\n",
-            "s,north,South Pole\nnorth,0.01,0.0805\nSouth Pole,80.5 ms,0\n",
+            "latencyUs,north,South Pole\nnorth,10000,80500\nSouth Pole,,0\n",
+            "latency_us_p50,north,South Pole\nnorth,10000,80500\nSouth Pole,,0\n",
+            "Second run with half the RTT\nd,north,South Pole\nnorth,10,80.5\nSouth Pole,,0\n",
+            "(s),north,South Pole\nnorth,0.01,0.0805\nSouth Pole,80.5 ms,0\n",
             ",north_us,South Pole [s]\nnorth,10000,0.0805\nSouth Pole,80500,0\n",
             ",north (s),South Pole (s)\nnorth (s),0.01,0.0805\nSouth Pole (s),,0\n",
             ",north,South Pole\n,s,ms\nnorth,0.01,80.5\nSouth Pole,,0\n",
@@ -352,6 +367,9 @@ mod tests {
             (";a;b\na;1;1.250\nb;;1\n", (2, 0), "thousands separator"),
             ("Latency in µs\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
             ("Latency (s) of cities\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
+            ("Latency in Seconds by city\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
+            ("s,a,b\na,1,2\nb,2,1\n", (1, 1), "can mean seconds"),
+            ("Round-trip times\n,a,b\na,1,2\nb,2,1\n", (1, 0), "round trips"),
             ("RTT (ms),a,b\na,1,2\nb,2,1\n", (1, 1), "round trips"),
             (",a,b,c\na,1,2,True\nb,2,1,False\n", (2, 4), "invalid latency"),
         ] {

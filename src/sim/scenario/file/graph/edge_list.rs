@@ -12,7 +12,7 @@ use quarry_core::util::input::clean;
 
 use crate::model::limits::MAX_SIMULATED_LINKS;
 use crate::model::spreadsheet::{MAX_HEADER_ROW, MAX_ROW_BYTES, is_error, is_fence, whole};
-use crate::model::table::{Kind, LineError, Table, columns_named};
+use crate::model::table::{Kind, LineError, Table, columns_named, words};
 
 /// The optional columns of a file of links.
 pub(super) const LINK_COLUMNS: [(&str, Kind); 3] =
@@ -227,9 +227,9 @@ fn other_header(text: &str) -> Option<LinkTable<'_>> {
 
 /// Whether a heading says that its column has something other than nodes.
 fn is_known(heading: &str) -> bool {
-    let first_word = heading.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+    let first_word = words(heading).into_iter().next().unwrap_or_default();
     let mut names = LINK_COLUMNS.into_iter().map(|(name, _)| name).chain(["weight", "ignore"]);
-    names.any(|name| name.eq_ignore_ascii_case(first_word))
+    names.any(|name| name == first_word)
 }
 
 /// Guesses the delimiter from one row. A space stands for any run of white space.
@@ -264,11 +264,13 @@ fn has_known_third_column(text: &str, delimiter: u8) -> bool {
     text.starts_with('%') || (delimiter == b'|' && data_lines(text).all(|(_, row)| is_caida(row)))
 }
 
-/// Whether the first of three columns can have the names of the rows, and the others the nodes.
-fn may_have_row_names(text: &str, delimiter: u8) -> bool {
+/// Whether three columns can be other than two nodes and a weight: the names of the rows and two
+/// nodes, or an adjacency matrix.
+fn has_other_layout(text: &str, delimiter: u8) -> bool {
     let rows = || data_lines(text).map(|(_, row)| cells(row, delimiter));
-    rows().all(|row| row.iter().skip(1).all(|cell| whole(cell).is_some()))
-        && rows().filter_map(|row| row.first().copied()).all_unique()
+    let has_row_names = rows().all(|row| row.iter().skip(1).all(|cell| whole(cell).is_some()))
+        && rows().filter_map(|row| row.first().copied()).all_unique();
+    has_row_names || rows().flatten().all(|cell| matches!(cell, "0" | "1"))
 }
 
 /// Says why the first row of a file without a header may not be a link.
@@ -287,7 +289,7 @@ fn ambiguity(text: &str, first: &[&str], delimiter: u8) -> Option<&'static str> 
     let has_third_number = matches!(rest, [third] if is_number(third));
     let is_understood = rest.is_empty()
         || (has_numbers && has_known_third_column(text, delimiter))
-        || (has_third_number && !may_have_row_names(text, delimiter));
+        || (has_third_number && !has_other_layout(text, delimiter));
     if !is_understood {
         return Some("the row has more than two cells, and no known header says what they are");
     }

@@ -36,6 +36,7 @@ impl<'a> LinkFile<'a> {
         cursor: Cursor<'a>,
     ) -> Parsed<Self> {
         let (origin, list) = Origin::read(reader, name, cursor, parse_links)?;
+        reader.inputs.warnings.extend(list.warning.clone());
         Ok(Self { origin, list, numbers: Numbers::Labels })
     }
 

@@ -101,7 +101,8 @@ impl<'a> NodeFile<'a> {
         cursor: Cursor<'a>,
         names: &mut NodeNames,
     ) -> Parsed<Self> {
-        let (origin, rows) = Origin::read(reader, name, cursor, parse_nodes)?;
+        let (origin, (rows, warning)) = Origin::read(reader, name, cursor, parse_nodes)?;
+        reader.inputs.warnings.extend(warning);
         if rows.iter().any(|row| row.label.number.is_some()) {
             reader.inputs.numbers = Numbers::Labels;
         }

@@ -128,6 +128,8 @@ pub(super) struct LinkList {
     pub(super) has_weights: bool,
     /// Why the file seems to have latencies, although none of its rows has one.
     pub(super) unread_latency: Option<LineError>,
+    /// The warning about its unknown columns.
+    pub(super) warning: Option<String>,
 }
 
 /// Gives each different label of a file an index.
@@ -230,7 +232,13 @@ pub(super) fn parse_links(text: &str) -> Result<LinkList, LineError> {
     if latency.exists() && rows.iter().all(|row| row.settings.latency.is_none()) {
         unread_latency = Some((table.line, "the column latency has no value".to_owned()));
     }
-    Ok(LinkList { labels: index.labels, rows, has_weights, unread_latency })
+    Ok(LinkList {
+        labels: index.labels,
+        rows,
+        has_weights,
+        unread_latency,
+        warning: unknown.warning(),
+    })
 }
 
 /// One row of a file of nodes.
@@ -244,8 +252,8 @@ pub(in crate::scenario::file) struct NodeRow {
     pub(crate) bandwidth: [Option<Bandwidth>; 2],
 }
 
-/// Parses a file of nodes.
-pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
+/// Parses a file of nodes. Also returns the warning about its unknown columns.
+pub(super) fn parse_nodes(text: &str) -> Result<(Vec<NodeRow>, Option<String>), LineError> {
     let (table, required @ [name]) = Table::find(text, [&["id", "node", "name"]])?;
     let wanted = [
         ("group", Kind::Text),
@@ -268,7 +276,7 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
         None => Ok(None),
     };
 
-    each_row(&table, MAX_SIMULATED_NODES, |line, row| {
+    let rows = each_row(&table, MAX_SIMULATED_NODES, |line, row| {
         unknown.check_settings(row)?;
         unknown.check_values(row)?;
         let label = cell(row, name);
@@ -282,5 +290,6 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<NodeRow>, LineError> {
             region: region.text(row).map(|cell| unguarded(cell).to_owned()),
             bandwidth: [upload.bandwidth(row)?, download.bandwidth(row)?],
         })
-    })
+    })?;
+    Ok((rows, unknown.warning()))
 }
