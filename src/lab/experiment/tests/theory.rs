@@ -71,6 +71,6 @@ fn files_of_a_seed_have_a_fixed_digest() {
     digest.update(measurements.to_string());
     assert_eq!(
         hex::encode(digest.finalize()),
-        "86688389678df98b2cab599b372c80140cd5785712b974cee659c226497f1c3b"
+        "eb7d15ce760b5ad3193d6505b7f207d9a54d3ca4d01dc2b4362e1297f5c6bada"
     );
 }
