@@ -23,8 +23,11 @@ use super::persist::lines::has_line_of;
 use super::persist::outgoing::Outgoing;
 use super::tx_store::TxRecord;
 
-/// How much of a wallet file is read to find its ID, which is the fourth key. The phrase follows the ID.
-const ID_SEARCH_BYTES: usize = 160;
+/// How much of a wallet file is read to find its ID, which is the fourth key, and the name of the fifth.
+/// That name tells whether the phrase is encrypted.
+const START_BYTES: usize = 160;
+/// What precedes the wallet ID in a wallet file.
+const ID_KEY: &[u8] = b"\"id\": \"";
 
 /// Fails unless the wallet `id` can be written to the path of `lock`. A journal or a history may remain
 /// there only if it belongs to the same wallet, which then keeps its payment IDs.
@@ -101,32 +104,39 @@ pub(super) fn adopt_abandoned(
     Ok(())
 }
 
-/// Returns the paths of the wallet `id` in the data directory: one for each name that it has there.
-pub(super) fn paths_of_wallet(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
+/// Returns the paths of the data directory's wallets. The default wallet need not exist.
+pub(super) fn wallet_paths(data_dir: &Path) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     if let Ok(entries) = fs::read_dir(wallets_dir(data_dir)) {
         let files = entries.flatten().map(|entry| entry.path());
         paths.extend(files.filter(|path| wallet_name(path).is_some()));
     }
     paths.extend(wallet_file(data_dir, DEFAULT_NAME));
-    paths.retain(|path| is_file_of_wallet(path, id));
     paths
 }
 
-/// Returns whether `path` is a readable file whose first bytes contain the wallet ID `id`.
-fn is_file_of_wallet(path: &Path, id: PubkeyHash) -> bool {
-    if !path.is_file() {
-        return false;
-    }
-    let mut start = Zeroizing::new([0; ID_SEARCH_BYTES]);
-    let result = File::open(path).and_then(|mut file| file.read_exact(&mut *start));
-    result.is_ok() && has_id(&*start, id)
+/// Returns the paths of the wallet `id` in the data directory: one for each name that it has there.
+pub(super) fn paths_of_wallet(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
+    let mut paths = wallet_paths(data_dir);
+    paths.retain(|path| read_start(path).is_some_and(|start| wallet_id(&start) == Some(id)));
+    paths
 }
 
-/// Returns whether the bytes of a wallet file, which may be corrupt or truncated, have the wallet ID `id`.
-pub(super) fn has_id(bytes: &[u8], id: PubkeyHash) -> bool {
-    let text = format!("\"id\": \"{id}\"");
-    bytes.windows(text.len()).any(|window| window == text.as_bytes())
+/// Returns the first [`START_BYTES`] of `path`, if it is a readable file of at least that size.
+pub(super) fn read_start(path: &Path) -> Option<Zeroizing<Vec<u8>>> {
+    if !path.is_file() {
+        return None;
+    }
+    let mut start = Zeroizing::new(vec![0; START_BYTES]);
+    File::open(path).and_then(|mut file| file.read_exact(&mut start)).ok()?;
+    Some(start)
+}
+
+/// Returns the wallet ID in the bytes of a wallet file, which may be corrupt or truncated.
+pub(super) fn wallet_id(bytes: &[u8]) -> Option<PubkeyHash> {
+    let key_position = bytes.windows(ID_KEY.len()).position(|window| window == ID_KEY)?;
+    let digits = bytes[key_position + ID_KEY.len()..].split(|byte| *byte == b'"').next()?;
+    str::from_utf8(digits).ok()?.parse().ok()
 }
 
 /// Fails if the wallet file, its journal or its history is itself a mount point, as when a

@@ -53,6 +53,7 @@ mod tests;
 pub use balance::{
     AddressCoins, BalanceContext, BalanceOverflowError, Balances, coinbase_confirmations,
 };
+pub use copies::remove_phrases_from_snapshots;
 pub use descriptor::{DerivedKey, Descriptor, DescriptorError, with_checksum};
 #[cfg(test)]
 pub(crate) use error::PhraseError;

@@ -273,9 +273,10 @@ impl Wallet {
         file.save(lock)
     }
 
-    /// Returns the files in `data_dir` that have this wallet's recovery phrase in clear text.
+    /// Returns the files in `data_dir` that have this wallet's recovery phrase in clear text, and that
+    /// only the user can remove.
     pub fn clear_copies(&self, data_dir: &Path) -> Vec<PathBuf> {
-        copies::clear_copies(data_dir, self.file.id)
+        copies::clear_copies(data_dir, &self.file)
     }
 
     /// Returns whether the wallet has a phrase or a descriptor. A copy in a snapshot has neither.

@@ -45,6 +45,27 @@ fn passphrase_leaves_no_clear_phrase_and_old_snapshots_still_work() {
 }
 
 #[test]
+fn any_command_removes_the_phrase_that_an_old_release_left_in_a_snapshot() {
+    let (mut datadir, phrase) = with_old_snapshot();
+    let saved = datadir.file("regtest/snapshots/old/wallet.json");
+    let with_keys = fs::read(&saved).unwrap();
+    let balance = run(&datadir, "get-balance").ok();
+    run(&datadir, "wallet passphrase").ok();
+    datadir.set("QUARRY_PASSPHRASE", "not the passphrase");
+    for line in
+        ["list-addresses", "--chain dev mine 1 --address 1BoatSLRHtKNngkdXEeobR76b53LETtpyT"]
+    {
+        // Release 0.7.0 encrypts the wallet, and leaves the snapshot as it is.
+        fs::write(&saved, &with_keys).unwrap();
+        assert!(!run(&datadir, "doctor").stdout.contains("clear text"));
+        run(&datadir, line).ok();
+        assert!(!has_phrase(&datadir, &phrase), "{line}");
+    }
+    run(&datadir, "snapshot restore old").ok();
+    assert_eq!(run(&datadir, "get-balance").ok(), balance);
+}
+
+#[test]
 fn passphrase_is_refused_while_another_file_has_the_phrase() {
     let (datadir, phrase) = with_old_snapshot();
     let _node = datadir.up(&[]);
@@ -130,7 +151,7 @@ fn wallet_file_that_is_mounted_by_itself_pays_nothing() {
 }
 
 #[test]
-fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_an_old_one() {
+fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_a_backup() {
     let ((datadir, phrase), elsewhere) = (with_old_snapshot(), DataDir::new());
     let (saved, backup) = (datadir.file("regtest/snapshots/old/wallet.json"), elsewhere.file("a"));
     fs::copy(&saved, &backup).unwrap();
@@ -144,9 +165,9 @@ fn encrypted_wallet_gets_no_clear_copy_and_doctor_finds_an_old_one() {
     datadir.shell(&format!("{restore} --encrypt")).ok();
     assert!(!has_phrase(&datadir, &phrase));
     run(&datadir, "doctor").ok();
-    fs::copy(backup, saved).unwrap();
+    fs::copy(backup, datadir.file("copy.bak")).unwrap();
     let found = run(&datadir, "doctor").stdout;
-    assert!(found.contains("old/wallet.json has the recovery phrase"), "{found}");
+    assert!(found.contains("copy.bak has the recovery phrase"), "{found}");
 }
 
 #[test]

@@ -124,9 +124,8 @@ fn check_wallet(
                 copy.display(),
                 file.display()
             );
-            let why = "the passphrase does not protect the wallet; set it again with `wallet \
-                passphrase`, which removes the keys from snapshots, and move any other copy out of \
-                the data directory";
+            let why = "the passphrase does not protect the wallet while that file exists; the file \
+                may be the only copy of an imported key";
             report.problem(what, why, None);
         }
     }

@@ -60,15 +60,19 @@ impl Wallet {
         kdf: KdfParams,
         data_dir: &Path,
     ) -> Result<(), WalletError> {
-        if passphrase.is_some() && self.unlocked.is_some() {
-            copies::remove_keys_from_snapshots(data_dir, &self.path, &self.file)?;
-        }
+        let path = self.path.clone();
         self.modify(|file, unlocked| {
             if file.watch_only {
                 return Err(WalletError::WatchOnly);
             }
             let unlocked = unlocked.ok_or(WalletError::Locked)?;
-            store_secret(file, &unlocked.entropy, passphrase, kdf)
+            store_secret(file, &unlocked.entropy, passphrase, kdf)?;
+            // The snapshots lose their keys only once the passphrase has been accepted, and the file
+            // on disk is known to have those keys.
+            if passphrase.is_some() {
+                copies::remove_keys_from_snapshots(data_dir, &path, file)?;
+            }
+            Ok(())
         })
     }
 

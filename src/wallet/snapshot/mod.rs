@@ -13,8 +13,8 @@
 //! run while the chain is open. `finish_restore` replaces the data once the chain is closed.
 //!
 //! # Invariants
-//! - A snapshot appears and disappears by one rename. It never changes, except that a new passphrase
-//!   removes the wallet's keys from a snapshot of an old release.
+//! - A snapshot appears and disappears by one rename. It never changes, except that a snapshot of an
+//!   old release loses the keys of an encrypted wallet.
 //! - Writing `.restoring` commits a restore; nothing else has changed before. While that file
 //!   exists, opening the chain first repeats the whole restore. So an interrupted restore
 //!   leaves the old state or the new one.

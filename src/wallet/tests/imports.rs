@@ -23,7 +23,7 @@ fn ranged(private: bool) -> Descriptor {
     }
 }
 
-fn import(descriptor: Descriptor, active: bool) -> Import {
+pub(super) fn import(descriptor: Descriptor, active: bool) -> Import {
     Import { descriptor, range: (0, 30), next: None, active, change: false, created: 1 }
 }
 

@@ -7,6 +7,7 @@ mod imports;
 mod journal;
 mod lifecycle;
 mod networks;
+mod old_snapshots;
 mod spend;
 mod tampering;
 mod tx_store;
