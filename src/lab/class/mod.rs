@@ -11,6 +11,7 @@
 //! | `rejection`, `settings` | why a request fails; what the teacher has chosen at the start |
 //! | `names`, `roster` | the students' names; their seats, as they are stored |
 //! | `permissions`, `allowance` | which actions a student may send, and how many requests |
+//! | `guesses` | how fast the code can be guessed |
 //! | `miner` | the work and the finds of one browser |
 //! | `ledger` | the blocks and payments of the present network, from its log |
 //! | `lesson` | the steps of a lesson, and the students' answers and progress |
@@ -25,6 +26,7 @@ mod admission;
 mod allowance;
 mod counts;
 mod gifts;
+mod guesses;
 mod ledger;
 mod lesson;
 mod miner;

@@ -173,6 +173,11 @@ impl Seat {
     }
 }
 
+/// Returns the letters and digits of a typed code, in upper case.
+fn code_letters(typed: &str) -> impl Iterator<Item = char> {
+    typed.nfkc().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_uppercase())
+}
+
 impl Roster {
     /// Reads the roster, or creates one with a new code if the file does not exist.
     pub(super) fn load(path: &Path) -> Result<Self, LabError> {
@@ -214,8 +219,12 @@ impl Roster {
 
     /// Whether `typed` is the class's code. Case, spaces and dashes do not matter.
     pub(super) fn has_code(&self, typed: &str) -> bool {
-        let letters = typed.nfkc().filter(|c| c.is_alphanumeric());
-        letters.map(|c| c.to_ascii_uppercase()).eq(self.code.chars())
+        code_letters(typed).eq(self.code.chars())
+    }
+
+    /// Whether `typed` has as many letters as the code. A token has more.
+    pub(super) fn may_be_code(&self, typed: &str) -> bool {
+        code_letters(typed).count() == self.code.chars().count()
     }
 
     pub(super) fn seat(&self, id: usize) -> &Seat {
@@ -302,6 +311,7 @@ mod tests {
         fs::write(&path, text).unwrap();
         let roster = Roster::load(&path).unwrap();
         assert!(roster.has_code("bcd-fgh ") && !roster.has_code("BCDFG"));
+        assert!(roster.may_be_code("x----------x-x-x-x-x") && !roster.may_be_code(&"a".repeat(32)));
         assert_eq!(roster.seat(1).tasks[0].done_at, 6);
         roster.save(&path).unwrap();
         assert_eq!(Roster::load(&path).unwrap(), roster);

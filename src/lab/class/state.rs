@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use super::accounts::{ChainCounts, first_coins};
 use super::allowance::Allowance;
+use super::guesses::GuessLimit;
 use super::ledger::Ledger;
 use super::lesson::Lesson;
 use super::miner::Miner;
@@ -232,6 +233,8 @@ impl State {
 /// use it.
 pub(crate) struct Class {
     pub(crate) settings: ClassSettings,
+    /// Every code that a client sends is checked through this limit.
+    pub(crate) guesses: GuessLimit,
     state: Mutex<State>,
     /// Held while seats or nodes are added or changed, so that the nodes have the same order and
     /// names as the seats.
@@ -258,6 +261,7 @@ impl Class {
         }
         let class = Self {
             settings,
+            guesses: GuessLimit::new(),
             state: Mutex::new(State::new(roster)),
             seating: Mutex::default(),
             giving: Mutex::default(),
@@ -309,7 +313,17 @@ impl Class {
     }
 
     /// Fails unless `secret` is the code, or the token of a student who is in the class.
-    pub(crate) fn check_viewer(&self, secret: &str) -> Result<(), Rejection> {
+    pub(crate) async fn check_viewer(&self, secret: &str) -> Result<(), Rejection> {
+        // A token is too long to be guessed, so those who have one never wait behind wrong codes.
+        let may_be_code = self.state().roster.may_be_code(secret);
+        if may_be_code {
+            self.guesses.check(|| self.check_secret(secret)).await
+        } else {
+            self.check_secret(secret)
+        }
+    }
+
+    fn check_secret(&self, secret: &str) -> Result<(), Rejection> {
         let state = self.state();
         if secret.is_empty() {
             let message = "This class is private. Join it, or enter its code on the dashboard. A \

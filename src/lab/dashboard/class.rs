@@ -112,7 +112,8 @@ pub(super) async fn join(
     // This request needs no token, so anyone could hold connections with unfinished bodies.
     let _joining = site.joining.try_acquire().map_err(|_| busy())?;
     let request: JoinRequest = read_json(request).await?;
-    checked(&site, &audience, request.check(&class, address)).await?;
+    let may_join = class.guesses.check(|| request.check(&class, address)).await;
+    checked(&site, &audience, may_join).await?;
     let work = move || class::join(&class, &request, address);
     respond(&site, &audience, &site.joins, work).await
 }

@@ -15,6 +15,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use super::audience::Audience;
 use super::class::reject;
 use super::site::{Site, bearer_token};
+use crate::class::{Reason, Rejection};
 
 /// Middleware that admits a request if the lab has no class, or if the request has a valid cookie,
 /// code or token. A browser that is not admitted is redirected to the dashboard.
@@ -31,24 +32,31 @@ pub(super) async fn check(
     let port = site.endpoint.listen.map_or(0, |listen| listen.port());
     let name = format!("quarry-class-{port}");
     let headers = request.headers();
-    if cookie(headers, &name).is_some_and(|code| class.check_viewer(code).is_ok()) {
-        return next.run(request).await;
+    // The header comes first, so that a client with a token does not wait for the check of its cookie.
+    let by_header = if site.has_token(headers) {
+        Ok(())
+    } else {
+        class.check_viewer(bearer_token(headers)).await
+    };
+    let Err(mut rejection) = by_header else {
+        let cookie = format!("{name}={}; Path=/; HttpOnly; SameSite=Lax", class.code());
+        return ([(SET_COOKIE, cookie)], next.run(request).await).into_response();
+    };
+
+    match class.check_viewer(cookie(headers, &name).unwrap_or_default()).await {
+        Ok(()) => return next.run(request).await,
+        // The cookie has not been checked, and may be right.
+        Err(unchecked @ Rejection::Class(Reason::TooFast, _)) => rejection = unchecked,
+        Err(_) => {}
     }
 
-    if !site.has_token(headers)
-        && let Err(rejection) = class.check_viewer(bearer_token(headers))
-    {
-        let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
-        let is_navigation = accept.is_some_and(|accept| accept.starts_with("text/html"));
-        // The URL of the dashboard is relative, because a proxy may serve the lab below a path.
-        let root = "../".repeat(request.uri().path().matches('/').count() - 1) + ".";
-        let rejected = reject(&site, &audience, rejection).await;
-        // A browser forgets the cookie when it closes. The dashboard asks for the code.
-        return if is_navigation { Redirect::to(&root).into_response() } else { rejected };
-    }
-
-    let cookie = format!("{name}={}; Path=/; HttpOnly; SameSite=Lax", class.code());
-    ([(SET_COOKIE, cookie)], next.run(request).await).into_response()
+    let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    let is_navigation = accept.is_some_and(|accept| accept.starts_with("text/html"));
+    // The URL of the dashboard is relative, because a proxy may serve the lab below a path.
+    let root = "../".repeat(request.uri().path().matches('/').count() - 1) + ".";
+    let rejected = reject(&site, &audience, rejection).await;
+    // A browser forgets the cookie when it closes. The dashboard asks for the code.
+    if is_navigation { Redirect::to(&root).into_response() } else { rejected }
 }
 
 /// Returns only the first cookie of this name, so that one request cannot try many codes.
