@@ -14,7 +14,8 @@ use super::error::{CliResult, Context as _};
 const VARIABLE: &str = "QUARRY_MINING_ADDRESS";
 
 /// Returns the address for block rewards: the one in `QUARRY_MINING_ADDRESS`, or else the one with
-/// which `node` was started, or else the one in the settings file. Returns `None` if none is set.
+/// which `node` was started, or else the one in the settings file. Returns `None` if none of them
+/// belongs to this network.
 pub(crate) fn configured(
     context: &Context,
     node: Option<&Client>,
@@ -31,9 +32,8 @@ pub(crate) fn configured(
             continue;
         }
         match Address::parse(&text, context.spec.address_version) {
-            // All networks share the settings. On regtest, an address of another network is
-            // skipped, so that one meant for `dev` does not break a test.
-            Err(AddressError::WrongNetwork { .. }) if context.spec.is_regtest() => {}
+            // All networks share the settings, so this address is meant for another one.
+            Err(AddressError::WrongNetwork { .. }) => {}
             parsed => return Ok(Some(parsed.or_bad(source)?.pubkey_hash())),
         }
     }

@@ -75,11 +75,12 @@ fn send_without_a_node_mines_to_the_configured_address() {
 }
 
 #[test]
-fn address_of_another_network_stops_mine_except_on_regtest() {
-    let dev = DataDir::new();
+fn address_of_another_network_is_skipped_but_a_mistyped_one_is_rejected() {
+    let (dev, from, _) = DataDir::with_network();
     configure(&dev, COLD);
-    dev.run(&["mine", "1"]).fails(2, &["mining-address", COLD]);
-    assert!(!dev.file("wallet.json").exists());
+    dev.run(&["send", "--from", &from, "--to", OF_DEV, "--amount", "1"]).ok();
+    assert_eq!(dev.balance(OF_DEV), "1");
+    assert_eq!(mine(&dev, &[]), from);
 
     let datadir = regtest();
     let own = datadir.json(&["create-wallet"])["address"].take();

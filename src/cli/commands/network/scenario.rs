@@ -88,13 +88,19 @@ fn parameter_values(args: &RunArgs, seed: Option<u64>) -> CliResult<Vec<(String,
     }
     let mut values = args.set.clone();
     if let Some(seed) = seed {
-        if values.iter().any(|(key, _)| key == "seed" || key == "network.seed") {
-            return Err(CliError::usage("--seed and --set both give the seed; remove one of them"));
-        }
         // A scenario's values are TOML, whose integers are signed.
         let seed =
             i64::try_from(seed).map_err(|_| CliError::usage("--seed must be less than 2^63"))?;
-        values.push(("network.seed".to_owned(), vec![seed.to_string()]));
+        let seed = vec![seed.to_string()];
+        match values.iter().find(|(key, _)| key == "seed" || key == "network.seed") {
+            None => values.push(("network.seed".to_owned(), seed)),
+            Some((_, seeds)) if *seeds == seed => {}
+            Some(_) => {
+                return Err(CliError::usage(
+                    "--seed and --set both give the seed, and they differ",
+                ));
+            }
+        }
     }
     Ok(values)
 }
