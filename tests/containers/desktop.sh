@@ -55,7 +55,7 @@ is_portable() { [[ ${1/\"\$\{PWD\}:\/lab\"/} =~ ^[-a-z0-9\ ./:=]+$ ]]; }
 in_shell() { printf 'exec %s -c %q' "$shell" "$1"; }
 
 # start COMMAND: runs the command on a terminal, whose keyboard is descriptor 3. Sets the dashboard's
-# address and token from the URL that it prints.
+# address and token from the URL that it prints. A class prints the command for that URL.
 start() {
     rm -f "$scratch/keyboard" && mkfifo "$scratch/keyboard" && exec 3<> "$scratch/keyboard"
     : > "$scratch/terminal"
@@ -68,7 +68,12 @@ start() {
 
 has_printed_url() {
     kill -0 "$terminal" 2> /dev/null || fail "the command has ended"
-    [[ $(< "$scratch/terminal") =~ Dashboard:\ (http://[0-9.:]+/)#token=([0-9a-f]{32}) ]] &&
+    local printed
+    printed=$(< "$scratch/terminal")
+    if [[ $printed == *"network class dashboard"* ]]; then
+        printed="Dashboard: $(docker exec "$container" quarry network class dashboard)"
+    fi
+    [[ $printed =~ Dashboard:\ (http://[0-9.:]+/)#token=([0-9a-f]{32}) ]] &&
         dashboard=${BASH_REMATCH[1]} token=${BASH_REMATCH[2]}
 }
 

@@ -373,14 +373,16 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
 }
 
 #[test]
-fn detached_class_without_miners_returns_with_its_code() {
+fn detached_class_without_miners_returns_with_its_code_and_no_token() {
     let datadir = test_support::cli::DataDir::new();
     let line = format!("network {CLASS} --detach --dashboard-listen 127.0.0.1:0");
     let started = datadir.run(&Vec::from_iter(line.split_whitespace()));
     let class = datadir.json(&["network", "class"]);
     datadir.run(&["network", "down"]).ok();
     let code = class["code"].as_str().unwrap();
-    assert!(started.ok().contains(&format!("/join with the code {code}")));
+    let started = started.ok();
+    assert!(started.contains(&format!("/join with the code {code}")), "{started}");
+    assert!(!started.contains("#token="), "{started}");
 }
 
 #[test]

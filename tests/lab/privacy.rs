@@ -2,14 +2,16 @@
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
-use std::{env, fs};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
 
 use quarry_core::os::process::URL_OPENER;
 use serde_json::json;
 use test_support::cli::{DataDir, wait_until};
 use test_support::harness;
 
-use super::student::{Student, class};
+use super::student::{Student, class, try_join};
 use super::support::{Lab, routes, send};
 
 const CLASS: &str = "--class --no-mine --nodes 1 --block-time 1s";
@@ -133,6 +135,93 @@ fn code_and_tokens_let_a_client_watch_and_follow_links() {
     }
     let (status, rejection) = removed.request(&lab, "api/status", None);
     assert_eq!((status, &rejection["code"]), (403, &json!("removed")));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn no_text_has_both_the_code_and_the_token() {
+    let datadir = DataDir::new();
+    let shown = || fs::read_to_string(datadir.file("terminal.log")).unwrap_or_default();
+    let start = format!(r#""$quarry" network {CLASS} --dashboard-listen 127.0.0.1:0"#);
+    let mut process = datadir.on_terminal(&start);
+    wait_until("the lab has printed its banner", || shown().contains("network cut"));
+    let status = datadir.json(&["network", "status"]);
+    let url = status["control_url"].as_str().unwrap();
+    let code = status["class"]["code"].as_str().unwrap();
+    let (_, token) = url.split_once("#token=").unwrap();
+
+    let on_terminal = datadir.shell(r#"script -qec '"$quarry" network status' /dev/null"#).ok();
+    for text in [shown(), on_terminal] {
+        assert!(text.contains(code) && !text.contains(token), "{text}");
+        assert!(text.contains("network class dashboard"), "{text}");
+    }
+    assert_eq!(datadir.run(&["network", "class", "dashboard"]).ok(), url);
+    let piped = datadir.run(&["network", "status"]).ok();
+    assert!(piped.contains(url) && !piped.contains(code), "{piped}");
+    datadir.run(&["network", "down"]).ok();
+    assert_eq!(process.wait(), Some(0));
+}
+
+#[test]
+fn teachers_url_is_the_public_one_only_with_https() {
+    for (class_url, is_public) in
+        [("https://room.example/lab/", true), ("http://192.0.2.7/", false)]
+    {
+        let lab = Lab::start(&format!("{CLASS} --class-url {class_url}"));
+        let base = if is_public { class_url } else { &lab.url };
+        assert_eq!(lab.ok("class dashboard"), format!("{base}#token={}", lab.token));
+    }
+}
+
+/// The pause after a wrong code.
+const PAUSE: Duration = Duration::from_millis(100);
+
+#[test]
+fn thirty_students_behind_one_address_get_in_after_a_typo_each() {
+    let lab = Lab::start(&format!("{CLASS} --class-url https://room.example"));
+    let code = class(&lab)["code"].as_str().unwrap().to_owned();
+    let cookie = format!("quarry-class-{}=AAAAAA", lab.port());
+    let watch = |headers: &[(&str, &str)]| lab.request("api/status", headers, None).0;
+    let student = |number: u32| {
+        let forged = format!("192.0.2.{number}");
+        let forged = ("X-Forwarded-For", forged.as_str());
+        let wrong = match number % 3 {
+            0 => try_join(&lab, &json!("AAAAAA"), NAME).0,
+            1 => watch(&[("Authorization", "Bearer AAA-AAA"), forged]),
+            _ => watch(&[("Cookie", &cookie), forged]),
+        };
+        assert_eq!(wrong, 403);
+        assert_eq!(watch(&[("Authorization", &format!("Bearer {code}"))]), 200);
+    };
+    let start = Instant::now();
+    thread::scope(|scope| {
+        for number in 0..30 {
+            scope.spawn(move || student(number));
+        }
+    });
+    assert!(start.elapsed() >= 30 * PAUSE, "all three ways to send a code share the limit");
+}
+
+#[test]
+fn student_joins_while_another_keeps_sending_wrong_codes() {
+    let lab = Lab::start(&format!("{CLASS} --class-url https://room.example"));
+    let code = class(&lab)["code"].clone();
+    let has_joined = AtomicBool::new(false);
+    let guess = || assert_eq!(try_join(&lab, &json!("AAAAAA"), "Ben").1["code"], "wrong_code");
+    let (status, body) = thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| {
+                while !has_joined.load(Ordering::Relaxed) {
+                    guess();
+                }
+            });
+        }
+        guess();
+        let response = try_join(&lab, &code, NAME);
+        has_joined.store(true, Ordering::Relaxed);
+        response
+    });
+    assert_eq!(status, 200, "{body}");
 }
 
 #[test]

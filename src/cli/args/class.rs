@@ -49,6 +49,8 @@ pub(crate) struct StudentArg {
 pub(crate) enum ClassCommand {
     /// List the stored classes
     List,
+    /// Print the teacher's URL of the dashboard, whose token enables the controls
+    Dashboard,
     /// Let the students take their seats from a new browser or at a new address, for ten minutes
     Readmit {
         /// End that time now

@@ -9,7 +9,7 @@ use console::{Alignment, measure_text_width, pad_str};
 use itertools::Itertools;
 use quarry_core::util::format;
 use quarry_lab::class::{EXPORT_COLUMNS, export, stored_status};
-use quarry_lab::directory::ClassName;
+use quarry_lab::directory::{ClassName, Endpoint};
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Action, ClassChange, StudentChange};
 use quarry_sim::model::status::{ClassStatus, StudentStatus};
@@ -22,6 +22,7 @@ use super::table::join_line;
 use crate::cli::args::class::{ClassCommand, StudentArg};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::published;
 
 /// Fails if the user has named a class that is not running. The command would otherwise act on
 /// whichever other class or lab is running.
@@ -58,6 +59,11 @@ pub(super) fn run(
     }
 
     let running = running.filter(|class| name.is_none_or(|name| class.name == name.to_string()));
+    if let Some(ClassCommand::Dashboard) = command {
+        require_running(context, name)?;
+        let url = teachers_url(&client.map_err(explain)?.endpoint, running.as_ref());
+        return context.out.show(|| json!({ "control_url": url }), || published::url(&url));
+    }
     if let Some(action) = command.and_then(action) {
         require_running(context, name)?;
         let outcome = client.and_then(|client| client.apply(&action)).map_err(explain)?;
@@ -70,6 +76,16 @@ pub(super) fn run(
     match command {
         Some(ClassCommand::Export { file }) => write_csv(context, &class, file.as_deref()),
         _ => context.out.show(|| json!(class), || table(&class)),
+    }
+}
+
+/// Returns the dashboard's URL with the token. It is the class's public URL only if that has HTTPS,
+/// because the token must not cross a network in clear text.
+fn teachers_url(endpoint: &Endpoint, class: Option<&ClassStatus>) -> String {
+    let public = class.and_then(|class| class.url.as_deref()?.strip_suffix("join"));
+    match public {
+        Some(url) if url.starts_with("https://") => format!("{url}#token={}", endpoint.token),
+        _ => endpoint.control_url(),
     }
 }
 
@@ -122,7 +138,7 @@ fn action(command: &ClassCommand) -> Option<Action> {
         ClassCommand::AllowMining(arg) => {
             change_student(arg, |student| student.mining = Some(true))
         }
-        ClassCommand::Export { .. } | ClassCommand::List => return None,
+        ClassCommand::Dashboard | ClassCommand::Export { .. } | ClassCommand::List => return None,
     })
 }
 

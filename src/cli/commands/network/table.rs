@@ -1,7 +1,9 @@
-//! The table of a network's nodes, for the live view and for `network status`.
+//! The table of a network's nodes and the lab's URLs, for the live view and for `network status`.
 //!
 //! The status of a large simulation lists only a sample of its nodes. It then has a census, which
 //! counts all nodes by group and by tip.
+
+use std::io::{self, IsTerminal};
 
 use console::{Alignment, measure_text_width, pad_str};
 use itertools::Itertools;
@@ -13,7 +15,9 @@ use quarry_sim::model::condition;
 use quarry_sim::model::event::Census;
 use quarry_sim::model::names::format_groups;
 use quarry_sim::model::status::{ClassStatus, NodeStatus, Status};
+use serde_json::json;
 
+use crate::cli::context::Context;
 use crate::cli::published;
 
 /// Maximum number of tips in the row of a group.
@@ -217,24 +221,88 @@ fn group_tips(census: &Census, group: usize) -> String {
     parts.join(", ")
 }
 
-/// Returns the lines that say where other machines can watch or join, if they can.
-pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator<Item = String> {
-    let mut lines = Vec::new();
-    if let Some(class) = &status.class {
-        if let Some(listen) = endpoint.listen
-            && !listen.ip().is_loopback()
-        {
-            lines.push(format!(
-                "The lab listens on the LAN ({listen}): anyone with the code can watch"
-            ));
-        }
-        lines.push(join_line(class));
-    } else if let Some(url) = endpoint.share_url()
+/// Which of a class's two secrets a text has. No text has both, because the students see the code.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ClassSecret {
+    Code,
+    Token,
+}
+
+impl ClassSecret {
+    /// Returns the secret of `network status`. A terminal may be on the projector, whereas a script
+    /// reads the token.
+    pub(super) fn of_status() -> Self {
+        if io::stdout().is_terminal() { Self::Code } else { Self::Token }
+    }
+}
+
+/// Formats the table of the nodes and the dashboard's URL.
+pub(super) fn format_status(
+    context: &Context,
+    endpoint: &Endpoint,
+    status: &Status,
+    secret: ClassSecret,
+) -> String {
+    let json = || {
+        let mut json = json!(status);
+        json["control_url"] = endpoint.control_url().into();
+        json["share_url"] = endpoint.share_url().into();
+        json
+    };
+    let text = || {
+        let groups = census(status).map(|table| format!("{table}\n")).unwrap_or_default();
+        let nodes = nodes(&status.nodes);
+        let summary = summary(status);
+        let conditions = conditions(status);
+        let lines = match &status.class {
+            Some(class) if secret == ClassSecret::Code => class_lines(context, endpoint, class),
+            Some(_) => vec![dashboard_line(&endpoint.control_url())],
+            None => lab_lines(endpoint, &endpoint.control_url()),
+        };
+        format!("{groups}{nodes}\n{summary}{conditions}\n{}", lines.join("\n"))
+    };
+    context.out.format(json, text)
+}
+
+fn dashboard_line(url: &str) -> String {
+    format!("Dashboard: {}", published::url(url))
+}
+
+/// Returns the lines that give the dashboard's `url`, and say where other machines can watch, if they can.
+pub(super) fn lab_lines(endpoint: &Endpoint, url: &str) -> Vec<String> {
+    let mut lines = vec![dashboard_line(url)];
+    if let Some(url) = endpoint.share_url()
         && published::port().is_none()
     {
         lines.push(format!("Share (read-only): {url}"));
     }
-    lines.into_iter()
+    lines
+}
+
+/// Returns the lines that say how the teacher and the students reach a class. They have no token.
+pub(super) fn class_lines(
+    context: &Context,
+    endpoint: &Endpoint,
+    class: &ClassStatus,
+) -> Vec<String> {
+    let command = context.command("network class dashboard");
+    let mut lines = vec![
+        dashboard_line(&endpoint.url),
+        format!("For the teacher's controls, open the URL that `{command}` prints"),
+    ];
+    if let Some(listen) = endpoint.listen
+        && !listen.ip().is_loopback()
+    {
+        lines
+            .push(format!("The lab listens on the LAN ({listen}): anyone with the code can watch"));
+    }
+    lines.push(join_line(class));
+    lines
+}
+
+/// Returns the lines that say where other machines can watch or join, if they can.
+pub(super) fn share_lines(endpoint: &Endpoint, _: &Status) -> impl Iterator<Item = String> {
+    lab_lines(endpoint, "").into_iter().skip(1)
 }
 
 /// Describes the network in one line.
@@ -307,8 +375,6 @@ pub(super) fn join_line(class: &ClassStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -20,8 +20,9 @@ use quarry_sim::model::event::{Pace, Record};
 use quarry_sim::model::status::{SimulationStatus, Status};
 use tokio::sync::mpsc;
 
+use super::explain;
+use super::table::{ClassSecret, format_status};
 use super::view::View;
-use super::{control, explain};
 use crate::cli::args::network::LabArgs;
 use crate::cli::context::Context;
 use crate::cli::deletion;
@@ -184,7 +185,7 @@ impl Terminal<'_> {
                  --fresh starts without, and deletes the chain and the wallets of all nodes"
             ));
         }
-        caller.release(&control::format_status(self.context, endpoint, status))
+        caller.release(&format_status(self.context, endpoint, status, ClassSecret::Code))
     }
 }
 

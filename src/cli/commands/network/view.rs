@@ -189,17 +189,16 @@ impl<'a> View<'a> {
 
     /// Prints the dashboard's URL and, on a terminal, a title and some commands to try.
     fn print_banner(&self, status: &Status, endpoint: &Endpoint) -> CliResult {
-        // In a container with a known published port, the URL includes the token that grants
-        // control. That reveals nothing, because whoever can read the log of a Compose container
-        // can also read its token.
-        let url = match published::port() {
-            Some(1..) => endpoint.control_url(),
-            _ => endpoint.printed_url(),
+        let urls = match (&status.class, published::port()) {
+            (Some(class), _) => table::class_lines(self.context, endpoint, class),
+            // In a container with a known published port, the URL includes the token that grants
+            // control. That reveals nothing, because whoever can read the log of a Compose container
+            // can also read its token.
+            (None, Some(1..)) => table::lab_lines(endpoint, &endpoint.control_url()),
+            (None, _) => table::lab_lines(endpoint, &endpoint.printed_url()),
         };
-        let dashboard = format!("Dashboard: {}", published::url(&url));
-        let share = table::share_lines(endpoint, status);
         let Some(screen) = self.screen else {
-            for line in [dashboard].into_iter().chain(share) {
+            for line in urls {
                 // With --json, every line of standard output describes a node.
                 if self.context.out.is_json() {
                     self.message(&line);
@@ -210,7 +209,6 @@ impl<'a> View<'a> {
             return Ok(());
         };
 
-        let share: String = share.map(|line| format!("\n{line}")).collect();
         let (location, example) = if status.attached {
             ("attached".to_owned(), "network status")
         } else if status.simulation.is_some() {
@@ -227,7 +225,7 @@ impl<'a> View<'a> {
                 status.chain,
             ),
             String::new(),
-            format!("{dashboard}{share}"),
+            urls.join("\n"),
             String::new(),
             "Or in another terminal:".to_owned(),
             format!("  {}", self.context.command("network cut")),
@@ -235,8 +233,9 @@ impl<'a> View<'a> {
             format!("  {}", self.context.command(example)),
             String::new(),
         ];
+        let dashboard = &urls[0];
         let bold = dashboard.as_str().bold().to_string();
-        screen.styled(&escape_controls(&lines.join("\n")).replacen(&dashboard, &bold, 1));
+        screen.styled(&escape_controls(&lines.join("\n")).replacen(dashboard, &bold, 1));
         Ok(())
     }
 

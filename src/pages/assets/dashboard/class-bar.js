@@ -67,7 +67,7 @@ export function classBar(view) {
   if (!view.hasAccess && !view.isSaved && view.model.class.latest)
     return [
       h("a.button.primary", { href: "join" }, "Join the class"),
-      "Here you can only watch. The teacher’s URL is in the lab’s terminal.",
+      "Here you can only watch. `quarry network class dashboard` prints the teacher’s URL.",
     ];
   if (!hasClassBar(view)) return null;
   const { showsInvitation, modules } = view.classroom;

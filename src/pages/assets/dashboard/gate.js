@@ -40,7 +40,7 @@ const gate = () => [
     { role: "alert" },
     isWrong && tr("That is not the class code. Check the code on the teacher’s screen."),
   ),
-  h("p.muted", null, tr("The teacher’s URL is in the lab’s terminal.")),
+  h("p.muted", null, tr("`quarry network class dashboard` prints the teacher’s URL.")),
 ];
 
 export function drawGate() {
