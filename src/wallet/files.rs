@@ -24,7 +24,7 @@ use super::persist::outgoing::Outgoing;
 use super::tx_store::TxRecord;
 
 /// How much of a wallet file is read to find its ID, which is the fourth key, and the name of the fifth.
-/// That name tells whether the phrase is encrypted.
+/// That name shows whether the phrase is encrypted.
 const START_BYTES: usize = 160;
 /// What precedes the wallet ID in a wallet file.
 const ID_KEY: &[u8] = b"\"id\": \"";

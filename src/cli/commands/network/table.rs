@@ -119,7 +119,7 @@ impl Layout {
 }
 
 /// Formats one row per node, below a header.
-pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
+fn nodes(nodes: &[NodeStatus]) -> String {
     render(nodes, WIDE_GAP, Extras::ExplorersAndVersions)
 }
 
@@ -298,11 +298,6 @@ pub(super) fn class_lines(
     }
     lines.push(join_line(class));
     lines
-}
-
-/// Returns the lines that say where other machines can watch or join, if they can.
-pub(super) fn share_lines(endpoint: &Endpoint, _: &Status) -> impl Iterator<Item = String> {
-    lab_lines(endpoint, "").into_iter().skip(1)
 }
 
 /// Describes the network in one line.
