@@ -150,14 +150,11 @@ fn no_text_has_both_the_code_and_the_token() {
     let code = status["class"]["code"].as_str().unwrap();
     let (_, token) = url.split_once("#token=").unwrap();
 
-    let on_terminal = datadir.shell(r#"script -qec '"$quarry" network status' /dev/null"#).ok();
-    for text in [shown(), on_terminal] {
+    for text in [shown(), datadir.run(&["network", "status"]).ok()] {
         assert!(text.contains(code) && !text.contains(token), "{text}");
         assert!(text.contains("network class dashboard"), "{text}");
     }
     assert_eq!(datadir.run(&["network", "class", "dashboard"]).ok(), url);
-    let piped = datadir.run(&["network", "status"]).ok();
-    assert!(piped.contains(url) && !piped.contains(code), "{piped}");
     datadir.run(&["network", "down"]).ok();
     assert_eq!(process.wait(), Some(0));
 }

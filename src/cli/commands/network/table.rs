@@ -3,8 +3,6 @@
 //! The status of a large simulation lists only a sample of its nodes. It then has a census, which
 //! counts all nodes by group and by tip.
 
-use std::io::{self, IsTerminal};
-
 use console::{Alignment, measure_text_width, pad_str};
 use itertools::Itertools;
 use quarry_core::util::format;
@@ -221,28 +219,8 @@ fn group_tips(census: &Census, group: usize) -> String {
     parts.join(", ")
 }
 
-/// Which of a class's two secrets a text has. No text has both, because the students see the code.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ClassSecret {
-    Code,
-    Token,
-}
-
-impl ClassSecret {
-    /// Returns the secret of `network status`. A terminal may be on the projector, whereas a script
-    /// reads the token.
-    pub(super) fn of_status() -> Self {
-        if io::stdout().is_terminal() { Self::Code } else { Self::Token }
-    }
-}
-
 /// Formats the table of the nodes and the dashboard's URL.
-pub(super) fn format_status(
-    context: &Context,
-    endpoint: &Endpoint,
-    status: &Status,
-    secret: ClassSecret,
-) -> String {
+pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Status) -> String {
     let json = || {
         let mut json = json!(status);
         json["control_url"] = endpoint.control_url().into();
@@ -255,8 +233,7 @@ pub(super) fn format_status(
         let summary = summary(status);
         let conditions = conditions(status);
         let lines = match &status.class {
-            Some(class) if secret == ClassSecret::Code => class_lines(context, endpoint, class),
-            Some(_) => vec![dashboard_line(&endpoint.control_url())],
+            Some(class) => class_lines(context, endpoint, class),
             None => lab_lines(endpoint, &endpoint.control_url()),
         };
         format!("{groups}{nodes}\n{summary}{conditions}\n{}", lines.join("\n"))
@@ -279,7 +256,8 @@ pub(super) fn lab_lines(endpoint: &Endpoint, url: &str) -> Vec<String> {
     lines
 }
 
-/// Returns the lines that say how the teacher and the students reach a class. They have no token.
+/// Returns the lines that say how the teacher and the students reach a class. They have no token, because the
+/// students see them.
 pub(super) fn class_lines(
     context: &Context,
     endpoint: &Endpoint,

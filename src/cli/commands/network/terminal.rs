@@ -21,7 +21,7 @@ use quarry_sim::model::status::{SimulationStatus, Status};
 use tokio::sync::mpsc;
 
 use super::explain;
-use super::table::{ClassSecret, format_status};
+use super::table::format_status;
 use super::view::View;
 use crate::cli::args::network::LabArgs;
 use crate::cli::context::Context;
@@ -185,7 +185,7 @@ impl Terminal<'_> {
                  --fresh starts without, and deletes the chain and the wallets of all nodes"
             ));
         }
-        caller.release(&format_status(self.context, endpoint, status, ClassSecret::Code))
+        caller.release(&format_status(self.context, endpoint, status))
     }
 }
 
