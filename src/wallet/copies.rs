@@ -129,16 +129,9 @@ pub(super) fn check_no_encrypted_copy(data_dir: &Path, id: PubkeyHash) -> Result
     Ok(())
 }
 
-/// Returns the files in `data_dir` that have the recovery phrase of the wallet `live` in clear text, and
-/// that [`remove_phrases_from_snapshots`] leaves alone.
-pub(super) fn clear_copies(data_dir: &Path, live: &WalletFile) -> Vec<PathBuf> {
-    let is_removable = |path: &Path, bytes: &[u8]| {
-        is_in_snapshot(data_dir, path) && without_keys_of(live, bytes, path).is_some()
-    };
-    copies_of(data_dir, live.id)
-        .filter(|(path, bytes)| has_phrase(bytes) && !is_removable(path, bytes))
-        .map(|(path, _)| path)
-        .collect()
+/// Returns the files in `data_dir` that have the recovery phrase of the wallet `id` in clear text.
+pub(super) fn clear_copies(data_dir: &Path, id: PubkeyHash) -> Vec<PathBuf> {
+    copies_of(data_dir, id).filter(|(_, bytes)| has_phrase(bytes)).map(|(path, _)| path).collect()
 }
 
 /// Returns the wallet files in the snapshots of all networks.

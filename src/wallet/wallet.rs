@@ -273,10 +273,9 @@ impl Wallet {
         file.save(lock)
     }
 
-    /// Returns the files in `data_dir` that have this wallet's recovery phrase in clear text, and that
-    /// only the user can remove.
+    /// Returns the files in `data_dir` that have this wallet's recovery phrase in clear text.
     pub fn clear_copies(&self, data_dir: &Path) -> Vec<PathBuf> {
-        copies::clear_copies(data_dir, &self.file)
+        copies::clear_copies(data_dir, self.file.id)
     }
 
     /// Returns whether the wallet has a phrase or a descriptor. A copy in a snapshot has neither.

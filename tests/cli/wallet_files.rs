@@ -57,7 +57,7 @@ fn any_command_removes_the_phrase_that_an_old_release_left_in_a_snapshot() {
     {
         // Release 0.7.0 encrypts the wallet, and leaves the snapshot as it is.
         fs::write(&saved, &with_keys).unwrap();
-        assert!(!run(&datadir, "doctor").stdout.contains("clear text"));
+        assert!(run(&datadir, "doctor").stdout.contains("clear text"));
         run(&datadir, line).ok();
         assert!(!has_phrase(&datadir, &phrase), "{line}");
     }

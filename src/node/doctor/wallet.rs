@@ -124,8 +124,9 @@ fn check_wallet(
                 copy.display(),
                 file.display()
             );
-            let why = "the passphrase does not protect the wallet while that file exists; the file \
-                may be the only copy of an imported key";
+            let why = "the passphrase does not protect the wallet while that file exists; any \
+                other command removes the phrase from a snapshot, unless the snapshot has the only \
+                copy of a key";
             report.problem(what, why, None);
         }
     }

@@ -56,8 +56,9 @@ fn encrypted_wallets_phrase_leaves_every_snapshot() {
 
     encrypt_alone(&mut wallet);
     let encrypted_copy = save(&dir, &mut wallet, "c/wallet.json");
-    assert!(wallet.clear_copies(dir.path()).is_empty(), "the user has nothing to do");
+    assert_eq!(wallet.clear_copies(dir.path()).len(), copies.len());
     remove_phrases_from_snapshots(dir.path()).unwrap();
+    assert!(wallet.clear_copies(dir.path()).is_empty());
     assert!(!copies.iter().any(|copy| has_keys(copy)));
     assert!(has_keys(&encrypted_copy));
     let mut reopened = Wallet::open(wallet.path()).unwrap();
