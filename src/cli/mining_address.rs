@@ -32,8 +32,13 @@ pub(crate) fn configured(
             continue;
         }
         match Address::parse(&text, context.spec.address_version) {
-            // All networks share the settings, so this address is meant for another one.
-            Err(AddressError::WrongNetwork { .. }) => {}
+            // All networks share the settings, so this address is meant for another one. That is
+            // the usual case on regtest.
+            Err(AddressError::WrongNetwork { .. }) => {
+                if !context.spec.is_regtest() {
+                    context.out.warn(&format!("skipping {source}: {text} is for another network"));
+                }
+            }
             parsed => return Ok(Some(parsed.or_bad(source)?.pubkey_hash())),
         }
     }

@@ -78,7 +78,9 @@ fn send_without_a_node_mines_to_the_configured_address() {
 fn address_of_another_network_is_skipped_but_a_mistyped_one_is_rejected() {
     let (dev, from, _) = DataDir::with_network();
     configure(&dev, COLD);
-    dev.run(&["send", "--from", &from, "--to", OF_DEV, "--amount", "1"]).ok();
+    let sent = dev.run(&["send", "--from", &from, "--to", OF_DEV, "--amount", "1"]);
+    assert!(sent.stderr.contains("is for another network"), "{}", sent.stderr);
+    sent.ok();
     assert_eq!(dev.balance(OF_DEV), "1");
     assert_eq!(mine(&dev, &[]), from);
 
