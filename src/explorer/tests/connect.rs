@@ -48,7 +48,8 @@ fn page_and_json_have_the_addresses_of_this_visitor() {
 fn commands_behind_an_https_proxy_work_and_keep_the_wallet_open() {
     let headers = "Host: localhost\r\nX-Explorer-Origin: https://a.example";
     let (_, page) = visit(&on_regtest(Ports::default()), headers);
-    let faucet = "curl -d '{&quot;address&quot;: &quot;ADDRESS&quot;}' https://a.example/api/faucet";
+    let faucet =
+        "curl -d '{&quot;address&quot;: &quot;ADDRESS&quot;}' https://a.example/api/faucet";
     assert!(page.contains(faucet) && page.contains("python3 -i wallet.py"), "{page}");
 }
 

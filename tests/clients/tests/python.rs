@@ -75,5 +75,8 @@ fn connect_snippet_syncs_and_pays_on_a_network_with_its_own_genesis_block() {
     stdout_of(&mut in_directory(&["mine", "2"]));
 
     let explorer = file["explorer"].as_str().expect("node.json has the address");
-    run("connect_snippet.py", &[&format!("http://{explorer}/api"), "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH"]);
+    run(
+        "connect_snippet.py",
+        &[&format!("http://{explorer}/api"), "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH"],
+    );
 }
