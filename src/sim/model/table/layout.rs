@@ -95,7 +95,10 @@ impl<'a> Table<'a> {
         let has_no_name = |row: &StringRecord| clean(row.get(name_column).unwrap_or("")).is_empty();
         let units =
             self.rows_below().next().filter(|(_, row)| has_no_name(row) && is_units_row(row));
-        let title_unit = self.rows_above().find_map(|(_, row)| row.iter().find_map(time_unit_in));
+        // A title can span cells, as `Unit,s` does.
+        let title_unit = self.rows_above().find_map(|(_, row)| {
+            time_unit_in(&row.iter().filter(|cell| !cell.is_empty()).join(","))
+        });
         Self { units, title_unit, ..self }
     }
 

@@ -15,4 +15,4 @@ pub use column::Column;
 pub use layout::{LineError, Table};
 pub(crate) use layout::{columns_named, is_units_row};
 pub use units::Kind;
-pub(crate) use units::{is_truth_value, is_value, time_unit_in, words};
+pub(crate) use units::{is_truth_value, is_unit_mark, is_value, time_unit_in, words};

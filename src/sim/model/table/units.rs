@@ -64,6 +64,11 @@ pub(crate) fn words(heading: &str) -> Vec<String> {
     delimited_words(heading).into_iter().map(|(_, word)| word.to_lowercase()).collect()
 }
 
+/// Whether a short word such as `s` or `us` is a unit of time if it follows `word`.
+pub(crate) fn is_unit_mark(word: &str) -> bool {
+    ["in", "latency", "delay", "time", "unit"].iter().any(|mark| mark.eq_ignore_ascii_case(word))
+}
+
 /// The seconds of a unit of time that a title names, as `Latency in µs (median)` does. The titles
 /// `Latency of 50 ms`, `Second run` and `Latency in US cities` name none.
 pub(crate) fn time_unit_in(title: &str) -> Option<f64> {
@@ -75,9 +80,11 @@ pub(crate) fn time_unit_in(title: &str) -> Option<f64> {
         let is_quantity = before == ' ' && previous.parse::<u64>().is_ok();
         let is_distinct = lowercase.ends_with("seconds")
             || ["ms", "µs", "μs", "ns"].contains(&lowercase.as_str());
-        let is_marked = "([（_".contains(before)
-            || ["in", "latency", "time"].iter().any(|mark| mark.eq_ignore_ascii_case(previous))
-            || title == "us";
+        // As in `(us-east)` and `(min of 10 runs)`.
+        let starts_remark =
+            ["-", " of "].iter().any(|next| title.contains(&format!("({word}{next}")));
+        let is_marked =
+            ("([（_".contains(before) && !starts_remark) || is_unit_mark(previous) || title == "us";
         let is_country = word == "US" && !title.contains("LATENCY");
         (!is_quantity && (is_distinct || (is_marked && !is_country))).then_some(size)
     })

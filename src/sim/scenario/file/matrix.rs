@@ -10,7 +10,8 @@ use crate::model::limits::YEAR;
 use crate::model::regions::{Region, is_same_name};
 use crate::model::spreadsheet::{is_comment, is_missing, shown};
 use crate::model::table::{
-    Column, Kind, LineError, Table, is_truth_value, is_units_row, is_value, time_unit_in, words,
+    Column, Kind, LineError, Table, is_truth_value, is_unit_mark, is_units_row, is_value,
+    time_unit_in, words,
 };
 use crate::model::values::NodeBandwidth;
 
@@ -112,11 +113,15 @@ fn row_label<'a>(table: &Table<'_>, row: &'a StringRecord) -> Option<(usize, &'a
 /// Returns the seconds of the unit in the heading above the names of the rows, which applies to the
 /// whole matrix.
 fn unit_of_corner(corner: &str) -> Result<Option<f64>, String> {
-    // pandas writes the name of the index here.
-    if corner.eq_ignore_ascii_case("s") {
-        return Err(format!("{} can mean seconds, or be the heading of the names", shown(corner)));
+    let unit = time_unit_in(corner).filter(|unit| Kind::Delay.is_typical(*unit));
+    // pandas writes the name of the index here, which can be `s`, `Region(s)` or `from_us`.
+    let words = words(corner);
+    let has_short_unit = unit.is_some() && words.iter().any(|word| word == "s" || word == "us");
+    let is_about_time = words.len() == 1 || words.iter().any(|word| is_unit_mark(word));
+    if corner.eq_ignore_ascii_case("s") || (has_short_unit && !is_about_time) {
+        return Err(format!("{} can name a unit, or be the heading of the names", shown(corner)));
     }
-    Ok(time_unit_in(corner).filter(|unit| Kind::Delay.is_typical(*unit)))
+    Ok(unit)
 }
 
 /// Rejects a heading or a title which says that the matrix has round trips.
@@ -330,6 +335,8 @@ mod tests {
             "latencyUs,north,South Pole\nnorth,10000,80500\nSouth Pole,,0\n",
             "latency_us_p50,north,South Pole\nnorth,10000,80500\nSouth Pole,,0\n",
             "Second run with half the RTT\nd,north,South Pole\nnorth,10,80.5\nSouth Pole,,0\n",
+            "Latency in AWS (us-east)\n,north,South Pole\nnorth,10,80.5\nSouth Pole,,0\n",
+            "Latency (min of 10 runs)\n,north,South Pole\nnorth,10,80.5\nSouth Pole,,0\n",
             "(s),north,South Pole\nnorth,0.01,0.0805\nSouth Pole,80.5 ms,0\n",
             ",north_us,South Pole [s]\nnorth,10000,0.0805\nSouth Pole,80500,0\n",
             ",north (s),South Pole (s)\nnorth (s),0.01,0.0805\nSouth Pole (s),,0\n",
@@ -368,7 +375,10 @@ mod tests {
             ("Latency in µs\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
             ("Latency (s) of cities\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
             ("Latency in Seconds by city\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
-            ("s,a,b\na,1,2\nb,2,1\n", (1, 1), "can mean seconds"),
+            ("s,a,b\na,1,2\nb,2,1\n", (1, 1), "can name a unit"),
+            ("Region(s),a,b\na,1,2\nb,2,1\n", (1, 1), "can name a unit"),
+            ("from_us,a,b\na,1,2\nb,2,1\n", (1, 1), "can name a unit"),
+            ("Unit,s\n,a,b\na,1,2\nb,2,1\n", (3, 2), "has no unit"),
             ("Round-trip times\n,a,b\na,1,2\nb,2,1\n", (1, 0), "round trips"),
             ("RTT (ms),a,b\na,1,2\nb,2,1\n", (1, 1), "round trips"),
             (",a,b,c\na,1,2,True\nb,2,1,False\n", (2, 4), "invalid latency"),

@@ -364,6 +364,7 @@ fn unknown_column_that_can_be_a_setting_is_rejected_beside_a_default() {
     ] {
         assert!(error("", nodes).contains("unknown column"), "{nodes}");
     }
+    load("", "", "name,shape,color\na,circle,red\nb,box,red").unwrap();
 }
 
 #[test]

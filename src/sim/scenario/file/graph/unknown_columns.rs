@@ -29,7 +29,8 @@ struct Setting {
 impl Setting {
     /// Whether a word of a heading is one of `words`, its plural, or the name with a typing error.
     fn is_suggested_by(&self, word: &str) -> bool {
-        let is_like_name = word.len() > 3
+        // A short name is too close to other words, as `share` is to `shape`.
+        let is_like_name = self.name.len() > 5
             && word.get(..3) == self.name.get(..3)
             && word.chars().last() == self.name.chars().last()
             && word.len().abs_diff(self.name.len()) <= 1;
