@@ -98,10 +98,14 @@ async fn transactions_beyond_a_chain_limit_are_fetched_after_a_block() {
     let txid = parent.txid();
     let outputs = (0..48).map(|vout| OutPoint { txid, vout });
     let outputs: Vec<_> = outputs.map(|outpoint| OwnCoin { outpoint, value }).collect();
+    // A repair in between would fill the second node's limit with the first node's children.
+    second.network.set_active(false).await;
+    until("the nodes are apart", || first.peers() + second.peers() == 0).await;
     for (node, outputs) in [(&first, &outputs[..24]), (&second, &outputs[24..])] {
         hide(node, &[vec![parent.clone()], payments(outputs)].concat()).await;
     }
     hide(&first, &[pay(coins[1], 1_000)]).await;
+    second.network.set_active(true).await;
     all_hold("the first repair", 27, &[&second]).await;
     first.mine_payments(1, vec![parent]).await;
     all_hold("both nodes have all children", 50, &[&first, &second]).await;
