@@ -83,10 +83,10 @@ pub(crate) fn time_unit_in(title: &str) -> Option<f64> {
         // As in `(us-east)` and `(min of 10 runs)`.
         let starts_remark =
             ["-", " of "].iter().any(|next| title.contains(&format!("({word}{next}")));
-        let is_marked =
-            ("([（_".contains(before) && !starts_remark) || is_unit_mark(previous) || title == "us";
+        let is_marked = "([（_".contains(before) || is_unit_mark(previous) || title == "us";
         let is_country = word == "US" && !title.contains("LATENCY");
-        (!is_quantity && (is_distinct || (is_marked && !is_country))).then_some(size)
+        let is_other_word = is_country || starts_remark;
+        (!is_quantity && (is_distinct || (is_marked && !is_other_word))).then_some(size)
     })
 }
 
