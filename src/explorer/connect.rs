@@ -59,6 +59,8 @@ impl Connection {
         } else {
             regtest::tools(site).and_then(|_| url_of("/api/faucet"))
         };
+        let needs_network_key =
+            site.context.network.as_ref().is_some_and(|network| network.has_network_key);
         let esplora = url_of("/api");
         let genesis_hash = spec.genesis_block().hash();
         let address_format = AddressFormat::of(spec);
@@ -70,7 +72,7 @@ impl Connection {
             url: url_of("/connect").or(entrance.map(|address| format!("http://{address}/connect"))),
             network: spec.name.clone(),
             invitation: visitor.and_then(|visitor| invitation(site, visitor)),
-            needs_network_key: site.context.network.as_ref().is_some_and(|it| it.has_network_key),
+            needs_network_key,
             faucet,
             esplora,
             can_broadcast,

@@ -24,7 +24,8 @@ pub fn query_parameters(uri: &Uri) -> Vec<(String, String)> {
 pub fn check_parameters(uri: &Uri, known: &[&str]) -> Result<(), String> {
     for (name, _) in query_parameters(uri) {
         if !known.contains(&name.as_str()) && !is_cache_buster(&name) {
-            let (name, known) = (excerpt(&name), known.join(", "));
+            let name = excerpt(&name);
+            let known = known.join(", ");
             return Err(format!("unknown query parameter '{name}': this route has {known}"));
         }
     }
